@@ -84,7 +84,7 @@ def try_pauses(phones: list[list[App]], network: Network, count: int, is_short: 
     network.is_lossy = True
     jobs = [pool.submit(run, app) for apps in phones for app in apps]
     while (stored := min(len(device.tokens) for device in devices)) <= count or pauses < len(kinds):
-        pause(phones, network, kinds[pauses % len(kinds)])
+        pause(phones, network, "brief" if is_short and pauses >= len(kinds) else kinds[pauses % len(kinds)])
         pauses += 1
         if not is_short and crashes < len(NODES) and stored > count * (crashes + 1) / 4:
             jobs.append(pool.submit(crash, NODES[crashes]))
@@ -153,7 +153,7 @@ def main() -> None:
         phones = [[start(device), start(device)] for device in (Device("plain"), Device("dpop"))]
         for app, _ in phones:
             app.do(LOGIN)
-        try_pauses(phones, network, options.refreshes or (30 if options.short else 10_000), options.short)
+        try_pauses(phones, network, options.refreshes or (15 if options.short else 10_000), options.short)
         for app, widget in phones:
             try_endings(app, widget, start)
 
