@@ -87,7 +87,6 @@ extension Refusal {
             .map([.init("status", .text("pending")), .init("issued-at", .time(time))])
         case .tokenOutdated: .sessionStatus("outdated")
         case .notBindable: RESPValue(.notBindable)
-        case .tooShortToBind: RESPValue(.tooShortToBind)
         case .tooManyToChange:
             .error("LIMIT the subject's sessions are too large to change at once; end some first")
         case .keysChanged:

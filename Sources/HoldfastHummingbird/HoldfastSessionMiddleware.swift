@@ -141,10 +141,15 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
 
 extension Request {
     fileprivate var bearerToken: String? {
-        guard let value = headers[.authorization]?.utf8,
-            value.prefix(7).map({ $0 | 0x20 }).elementsEqual("bearer ".utf8)
-        else { return nil }
-        return String(decoding: value.dropFirst(7).drop { $0 == UInt8(ascii: " ") }, as: UTF8.self)
+        guard let value = headers[.authorization]?.utf8 else { return nil }
+        func token(after scheme: String) -> String? {
+            guard value.lazy.map({ $0 | 0x20 }).starts(with: scheme.utf8) else { return nil }
+            let rest = value.dropFirst(scheme.utf8.count).drop { $0 == UInt8(ascii: " ") }
+            return String(decoding: rest, as: UTF8.self)
+        }
+        // A library with a DPoP key may use that scheme, although the id is a bearer token.
+        return token(after: "bearer ")
+            ?? token(after: "dpop ").flatMap { SessionToken(rawValue: $0)?.rawValue }
     }
 
     /// Returns the value of the first cookie with exactly this name. `cookies` compares characters:

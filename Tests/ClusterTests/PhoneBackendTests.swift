@@ -130,8 +130,10 @@ struct PhoneBackendTests {
         for (headers, statusWithoutProof) in [([], 200), (["DPoP: " + proof], 401)] {
             let pair = try logIn(code: "123456", headers)
             #expect((pair.json as? [String: Any])?["expires_in"] as? Int == 900, "\(pair)")
-            let bearer = "Authorization: \(pair["token_type"]) \(pair["access_token"])"
-            #expect(try ask(port, "GET /payments", "", [bearer]).status == 200)
+            for scheme in [pair["token_type"], "DPoP"] {
+                let bearer = "Authorization: \(scheme) \(pair["access_token"])"
+                #expect(try ask(port, "GET /payments", "", [bearer]).status == 200)
+            }
             let body = #"{"refreshToken": "\#(pair["refresh_token"])"}"#
             #expect(try ask(port, "POST /refresh", body).status == statusWithoutProof)
         }

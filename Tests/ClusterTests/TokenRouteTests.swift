@@ -19,7 +19,8 @@ struct TokenRouteTests {
                 let client = try RawClient(port: cluster.httpPort(of: "n1"))
                 let type = body.hasPrefix("{") ? "json" : "x-www-form-urlencoded"
                 client.send(
-                    "POST \(path) HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/\(type)\r\n"
+                    "POST \(path) HTTP/1.0\r\nHost: localhost\r\n"
+                        + "Content-Type: application/\(type)\r\n"
                         + "Content-Length: \(body.utf8.count)\r\n\(header)\r\n\r\n\(body)"
                 )
                 return client.all()

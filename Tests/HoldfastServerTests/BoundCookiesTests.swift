@@ -37,14 +37,14 @@ struct BoundCookiesTests {
     {
         let proof = try device.dbsc(signing ?? token, hasKey: false)
         let headers = [
-            "Cookie: __Secure-holdfast-refresh=\(token)", "Sec-Secure-Session-Id: \"\(name)\"",
+            "Cookie: __Secure-holdfast-refresh=\(token)~\(name)",
             "Secure-Session-Response: \"\(proof)\"",
         ]
         return try site.post(.refresh, "", headers)
     }
 
     private func pair(_ reply: HttpReply) throws -> (id: String, token: String) {
-        let values = reply.values("Set-Cookie").map { $0.split { "=;".contains($0) }[1] }
+        let values = reply.values("Set-Cookie").map { $0.split { "=;~".contains($0) }[1] }
         try #require(values.count == 2)
         return (String(values[0]), String(values[1]))
     }
@@ -73,7 +73,7 @@ struct BoundCookiesTests {
         let first = try pair(bind(id))
         #expect(try pair(bind(id)) == first && bind(id, by: TestDevice()).status == .badRequest)
         let rotated = site.field("id", of: "SESSION ROTATE \(logIn())")
-        for id in [first.id, rotated] + ["REFRESH", "IDLE 1199", "KEY \(browser.name)"].map(logIn) {
+        for id in [first.id, rotated] + ["REFRESH", "KEY \(browser.name)"].map(logIn) {
             #expect(try bind(id).status == .badRequest)
         }
         site.wait(60)
@@ -104,6 +104,20 @@ struct BoundCookiesTests {
         }
         site.wait(1_800)
         #expect(try refresh(token, by: browser, as: browser.name).status == .ok)
+    }
+
+    @Test("a stricter policy ends an idle session, but no id before its cookie")
+    func stricterPolicy() throws {
+        let (id, token) = try pair(bind(logIn()))
+        site.send("HOLDFAST POLICY SET default IDLE 200 REFRESH 5")
+        site.wait(100)
+        #expect(site.status(id) == "valid")
+        let reply = try refresh(token, by: browser, as: browser.name)
+        #expect(reply.values("Set-Cookie").first?.hasSuffix("Max-Age=600") == true)
+        for (seconds, status) in [(190, "valid"), (190, "valid"), (215, "expired")] {
+            site.wait(UInt64(seconds))
+            #expect(site.status(try pair(reply).id) == status)
+        }
     }
 
     @Test("the configured lifetime goes to the refresh cookie alone")

@@ -87,7 +87,7 @@ extension KeyedOperation {
     fileprivate func hasOptions(above level: ClusterLevel) -> Bool {
         guard case .write(let command, _) = action else { return false }
         return switch command {
-        case .create, .rotate, .revoke, .refresh, .bind, .changeSubject, .setPolicy:
+        case .create, .rotate, .revoke, .refresh, .bind, .changeSubject, .setPolicy, .audited:
             command.level > level
         default: false
         }

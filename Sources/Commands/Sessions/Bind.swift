@@ -46,7 +46,4 @@ extension ErrorReply {
         "ERR only a login's first id can be bound: within a minute, and if it has no key or "
             + "refresh token"
     )
-    package static let tooShortToBind = ErrorReply(
-        "ERR a bound id must last ten minutes; use an idle timeout of twenty or more"
-    )
 }

@@ -106,8 +106,6 @@ package enum Refusal: Equatable, Sendable {
     case tokenOutdated
     /// The session is not a new, plain one.
     case notBindable
-    /// The session's ids would not reach `Limits.boundIDLifetimeMin`.
-    case tooShortToBind
     /// `Limits.subjectChangeBytes` is reached.
     case tooManyToChange
     /// A key has changed since a script used it. The leader runs the script again.

@@ -122,7 +122,8 @@ extension PolicyRecord {
 
     /// Returns the session with its ids limited to the policy's lifetime; `nil` if nothing changes.
     private func withShorterID(_ session: SessionView) -> SessionView? {
-        guard let lifetime = policy.idLifetime, var tokens = session.tokens else { return nil }
+        guard let lifetime = policy.idLifetime, var tokens = session.tokens, !tokens.isForBrowser
+        else { return nil }
         let end = session.issuedAt.advanced(by: lifetime)
         guard end < tokens.idEndsAt else { return nil }
         (tokens.idEndsAt, tokens.previousIDEndsAt) = (end, min(end, tokens.previousIDEndsAt))

@@ -51,6 +51,14 @@ extension BindSession {
     }
 }
 
+extension SessionView {
+    /// The lifetime of a bound browser's ids. No policy shortens it: the browser refreshes only
+    /// when its cookie ends. It may exceed the idle timeout, which each use restarts.
+    var cookieLifetime: Milliseconds {
+        max(SessionPolicy.builtIn.idLifetime(idle: idle), Limits.boundIDLifetimeMin)
+    }
+}
+
 extension StateMachine {
     mutating func apply(_ bind: BindSession) -> Outcome {
         guard let record = unexpiredRecord(bind.handle, bind.digest) else {
@@ -65,16 +73,13 @@ extension StateMachine {
         guard !session.hasRefreshTokens, session.bindingRecord.key == nil, session.rotations == 0,
             time.duration(since: session.createdAt) < Limits.bindWindow
         else { return .refused(.notBindable) }
-        let policy = policy(of: session)
-        let lifetime = policy.idLifetime(idle: session.idle)
-        guard lifetime >= Limits.boundIDLifetimeMin else { return .refused(.tooShortToBind) }
         var tail = session.tail
         tail.tokens = RefreshTokens(
             family: bind.token.family,
             current: bind.token.token,
             previous: bind.token.token,
             previousID: ShortDigest(bind.digest),
-            idEndsAt: time.advanced(by: lifetime),
+            idEndsAt: time.advanced(by: session.cookieLifetime),
             previousIDEndsAt: time.advanced(by: Limits.idLifetime),
             isUsed: false,
             needsProof: true,

@@ -191,7 +191,9 @@ extension StateMachine {
     func refreshed(_ session: SessionView, seed: Seed? = nil) -> Outcome {
         var info = info(of: session, seed: seed)
         info.issuedAt = session.issuedAt
-        info.idExpiresIn = (info.idExpiresAt ?? time).duration(since: time)
+        // A browser would refresh a shorter cookie with every request.
+        let end = session.countsUses ? session.tokens?.idEndsAt : info.idExpiresAt
+        info.idExpiresIn = (end ?? time).duration(since: time)
         return .refreshed(info)
     }
 
@@ -217,7 +219,8 @@ extension StateMachine {
             tokens.isReported = false
         }
         tokens.current = refresh.nextToken
-        tokens.idEndsAt = time.advanced(by: policy.idLifetime(idle: session.idle))
+        let life = old.isForBrowser ? session.cookieLifetime : policy.idLifetime(idle: session.idle)
+        tokens.idEndsAt = time.advanced(by: life)
         (tokens.isUsed, tokens.isLogin) = (false, refresh.isLogin)
         tail.earlierLogin = refresh.isLogin ? login : nil
         var client: ClientInfo?

@@ -82,7 +82,8 @@ def tokens(session: Object) -> Object:
 class Backend(BaseHTTPRequestHandler):
     def session(self, aal: int = 1) -> Object:
         scheme, _, token = self.headers.get("Authorization", "").partition(" ")
-        if scheme.lower() != "bearer":
+        # A library with a DPoP key may use that scheme, although the id is a bearer token.
+        if scheme.lower() not in ("bearer", "dpop"):
             raise Refusal(401)
         session = holdfast("sessions/validate", id=token.strip())
         if session["aal"] < aal:

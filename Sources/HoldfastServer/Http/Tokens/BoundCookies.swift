@@ -1,7 +1,7 @@
 // Translates the registration and the refresh of Device Bound Session Credentials (a W3C draft)
 // into commands. The id is the short-lived cookie, and the refresh token a second one, which only
-// the refresh gets. The public key serves as the draft's session identifier: a refresh has no other
-// place for it, and the cluster stores only its hash.
+// the refresh gets. That cookie also has the public key, because a refresh's proof lacks it, and
+// the cluster stores only its hash.
 
 import ClusterConfig
 import ClusterStatus
@@ -11,6 +11,9 @@ import Secrets
 
 struct BoundCookies: TokenRequest {
     private static let refreshCookie = "__Secure-holdfast-refresh"
+    /// Always the same, so that a login replaces the browser's previous registration. Old ones
+    /// would use up its few signatures.
+    private static let identifier = "holdfast"
 
     let token: [UInt8]
     let command: [[UInt8]]
@@ -31,10 +34,6 @@ struct BoundCookies: TokenRequest {
 
     init(refreshing request: HttpRequest, _ gateway: Gateway, _ url: PublicURL) throws(HttpReply) {
         (self.gateway, self.url) = (gateway, url)
-        let names = request.headers["Sec-Secure-Session-Id"]
-        guard names.count == 1, let point = Base64URL.decode(names[0].unquoted), point.count == 65
-        else { throw HttpReply(.badRequest, "Sec-Secure-Session-Id is not from a registration\n") }
-        key = Base64URL.encode(point)
         if request.cookies(named: Self.refreshCookie).isEmpty,
             request.headers["Sec-Fetch-Site"].contains(where: {
                 $0.equals(ignoringCase: "cross-site")
@@ -42,14 +41,16 @@ struct BoundCookies: TokenRequest {
         {
             throw .later("the browser may have withheld its cookie from another site's request")
         }
-        token = try Self.cookie(Self.refreshCookie, of: request)
-        guard RefreshSecret(parsing: token) != nil else {
-            throw HttpReply(.unauthorized, "unknown\n")
-        }
+        guard
+            let (secret, name) = try Self.cookie(Self.refreshCookie, of: request)[...].cut(at: "~"),
+            RefreshSecret(parsing: secret) != nil, let point = Base64URL.decode(name),
+            point.count == 65
+        else { throw HttpReply(.unauthorized, "unknown\n") }
+        (token, key) = (Array(secret), Base64URL.encode(point))
         let challenge = SystemSecrets().challenge(of: token)
         guard let (proof, text) = try Self.proof(in: request), proof.answers(challenge) else {
             var reply = HttpReply(.forbidden, "sign this challenge\n")
-            reply.headers = [Self.header(challenge, key)]
+            reply.headers = [Self.header(challenge)]
             throw reply
         }
         let options =
@@ -80,13 +81,13 @@ struct BoundCookies: TokenRequest {
         return (proof, Array(text))
     }
 
-    private static func header(_ challenge: String, _ key: String) -> (String, String) {
-        ("Secure-Session-Challenge", #""\#(challenge)";id="\#(key)""#)
+    private static func header(_ challenge: String) -> (String, String) {
+        ("Secure-Session-Challenge", #""\#(challenge)";id="\#(identifier)""#)
     }
 
     func reply(to result: RESPValue) -> HttpReply {
         if let error = result.asError,
-            [.forgedProof, .notBindable, .tooShortToBind].contains(error)
+            [.forgedProof, .notBindable].contains(error)
         {
             return HttpReply(.badRequest, error.message + "\n")
         }
@@ -103,7 +104,7 @@ struct BoundCookies: TokenRequest {
             .init("attributes", .text(scope)),
         ]
         var reply = HttpReply(object: [
-            .init("session_identifier", .text(key)), .init("refresh_url", .text(path)),
+            .init("session_identifier", .text(Self.identifier)), .init("refresh_url", .text(path)),
             .init("scope", .map([.init("include_site", .boolean(false))])),
             .init("credentials", .array([.map(credential)])),
             // A link from another site must refresh too. That also takes SameSite=None below.
@@ -111,11 +112,14 @@ struct BoundCookies: TokenRequest {
         ])
         // The login lasts in the browser as long as the application's cookie would have.
         let refresh =
-            ["\(Self.refreshCookie)=\(pair.token); Path=\(path); Secure; HttpOnly; SameSite=None"]
+            [
+                "\(Self.refreshCookie)=\(pair.token)~\(key)", "Path=\(path)",
+                "Secure; HttpOnly; SameSite=None",
+            ]
             + attributes(["Max-Age", "Expires"])
         reply.headers = [
             ("Set-Cookie", "\(gateway.cookie)=\(pair.id); \(scope); Max-Age=\(pair.seconds)"),
-            ("Set-Cookie", refresh.joined(separator: "; ")), Self.header(pair.challenge, key),
+            ("Set-Cookie", refresh.joined(separator: "; ")), Self.header(pair.challenge),
         ]
         return reply
     }
