@@ -72,7 +72,7 @@ def log_in_and_copy(subject: str, owner: Browser, copy: Browser) -> None:
     # A thief would not obey Max-Age.
     copy.call("Network.setCookies", cookies=[cookie | {"expires": time.time() + 86400} for cookie in owner.cookies().values()])
     copy.expect_page(subject, "a fresh copy")
-    form = {"grant_type": "refresh_token", "refresh_token": copy.cookies()[REFRESH_COOKIE]["value"]}
+    form = {"grant_type": "refresh_token", "refresh_token": copy.cookies()[REFRESH_COOKIE]["value"].partition("~")[0]}
     for path in ("/auth/refresh", "/auth/token"):
         status = copy.evaluate(f"fetch('{path}', {{method: 'POST', body: new URLSearchParams({form})}}).then(r => r.status)")
         expect(status in (400, 401, 403), f"the copy gets {status} at {path}")

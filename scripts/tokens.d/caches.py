@@ -3,6 +3,7 @@ import base64
 import contextlib
 import secrets
 import time
+import urllib.parse
 
 from deployment import CACHE_SECONDS, NODES, Deployment, example, expect_status, page
 from processes import expect, running, say
@@ -32,7 +33,7 @@ def nginx(site: Deployment) -> contextlib.AbstractContextManager[int]:
 
 
 def try_cache(site: Deployment, outage_status: int) -> None:
-    def log_in(**members: int) -> str:
+    def log_in(**members: object) -> str:
         return site.api("sessions", subject="alice", **members)["id"]
 
     def expect_page(token: str, what: str) -> None:
@@ -44,6 +45,12 @@ def try_cache(site: Deployment, outage_status: int) -> None:
         expect_page(active, "an active user")
         time.sleep(0.5)
     expect_status(page("made-up", URL), 401, "a made-up id")
+    for subject in ("zoë lee", " alice", "alice ", "alice\n", "alice\0", "ann\nlee"):
+        reply = page(site.api("sessions", subject=subject)["id"], URL)
+        is_refused = reply.status_code in (401, 403) and subject != "zoë lee"
+        expect(is_refused or urllib.parse.unquote(reply.content) == subject, f"{subject!r} arrives as {reply.text!r}")
+    large = log_in(fields={"scope": "a" * 20_000})
+    expect_page(large, "a reply that is too large for Apache's cache")
 
     rotated = log_in()
     successor = site.api("sessions/rotate", id=rotated, grace=GRACE_SECONDS)["id"]
@@ -61,6 +68,8 @@ def try_cache(site: Deployment, outage_status: int) -> None:
     with site.failure("crash", *NODES):
         expect_status(page(uncached, URL), outage_status, "an outage")
     expect_page(uncached, "after an outage")
+    logs = "".join(log.read_text() for log in site.work.glob("*.log"))
+    expect(not any(token in logs for token in (active, large, rotated, successor, uncached)), "the proxy has logged an id")
 
 
 def try_introspection(site: Deployment) -> None:

@@ -147,7 +147,7 @@ class Application(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Type", "text/plain")
         self.end_headers()
         subjects: list[str] = self.headers.get_all("Subject" if self.path == "/introspected" else "X-Session-Subject", [])
-        self.wfile.write(("login" if self.path == "/login" else ",".join(subjects)).encode())
+        self.wfile.write(("login" if self.path == "/login" else ",".join(subjects)).encode("latin-1"))
 
     def log_message(self, *_: Any) -> None:  # type: ignore[override]
         pass
