@@ -166,7 +166,9 @@ package struct ClusterStatus: Sendable {
         let groups = Array(0..<groupCount)
         let leaderless = groups.filter { leader(of: $0) == nil }
         var reasons: [String] = []
-        if !leaderless.isEmpty {
+        if let silence {
+            reasons.append(silence)
+        } else if !leaderless.isEmpty {
             let numbers = leaderless.map { "\($0)" }.joined(separator: ", ")
             reasons.append(
                 leaderless == groups ? "no group has a leader" : "no leader in groups \(numbers)"

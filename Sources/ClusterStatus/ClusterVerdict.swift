@@ -26,7 +26,9 @@ package struct ClusterVerdict: Sendable {
             members.compactMap { Self.problem(of: $0, groups) }
             + status.unaskedMembers.map { "node \($0): is a member, but its address is unknown" }
             + status.unfinishedChanges
-        (level, text) = Self.judge(groups, isFlawless: reasons.isEmpty, isPlaced: status.isPlaced)
+        (level, text) =
+            status.silence.map { (.down, "Unknown: \($0)") }
+            ?? Self.judge(groups, isFlawless: reasons.isEmpty, isPlaced: status.isPlaced)
     }
 
     private static func judge(_ groups: [GroupHealth], isFlawless: Bool, isPlaced: Bool) -> (
@@ -137,6 +139,12 @@ private struct GroupHealth {
 }
 
 extension ClusterStatus {
+    /// What to report if no node answers: the cluster may well serve.
+    package var silence: String? {
+        guard nodes.allSatisfy({ $0.problem != nil }) else { return nil }
+        return "no node answers (if they run at other addresses, name one with --node)"
+    }
+
     /// Whether any group has a leader. If none has, the lag of the nodes is unknown.
     package var hasAnyLeader: Bool { (0..<groupCount).contains { leader(of: $0) != nil } }
     package var hasAllLeaders: Bool { (0..<groupCount).allSatisfy { leader(of: $0) != nil } }

@@ -67,8 +67,8 @@ package struct KnownCluster: Sendable {
         return all
     }
 
-    /// Returns the cluster with the current addresses of silent nodes that answer at the address
-    /// that the others list, as before their restart with new ports.
+    /// Returns the cluster with silent nodes at the addresses that the others list, which differ
+    /// from the configuration until a node restarts with its new ports.
     package func locatingSilentNodes(of status: ClusterStatus) async -> KnownCluster {
         var silent: [NodeID: String] = [:]
         for node in status.nodes { silent[NodeID(node.id)] = node.problem }
@@ -77,9 +77,10 @@ package struct KnownCluster: Sendable {
         var located = self
         for (index, node) in nodes.enumerated() where silent[node.id] != nil {
             guard var current = listed.first(where: { $0.id == node.id })?.node,
-                (current.host, current.clusterPort) != (node.host, node.clusterPort),
-                (try? await identify(current)) != nil
+                (current.host, current.clusterPort) != (node.host, node.clusterPort)
             else { continue }
+            // The nodes may use a network that this process cannot reach.
+            if current.host != node.host, (try? await identify(current)) == nil { continue }
             (current.name, current.zone) = (node.name, node.zone)
             located.nodes[index] = current
         }

@@ -83,7 +83,8 @@ struct CanStop: AsyncParsableCommand {
             let unknown = view.nodes.filter { !configured.contains($0.id) }
             for node in unknown {
                 reportError(
-                    "warning: the configuration lacks \(node.name), so it counts as in zone \(zone)"
+                    "warning: the configuration lacks \(node.name) with id \(node.number), so it "
+                        + "counts as in zone \(zone)"
                 )
             }
             return (zone, ids.union(unknown.map(\.id)))

@@ -58,8 +58,8 @@ extension ClusterStatus {
             )
         }
         lines += unfinishedChanges
-        if let advice = accessAdvice { lines.append(advice) }
-        let absent = nodes.allSatisfy { $0.problem != nil } || accessAdvice != nil ? "?" : "none"
+        if let advice = accessAdvice ?? silence { lines.append(advice) }
+        let absent = silence != nil || accessAdvice != nil ? "?" : "none"
         lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]
         for group in 0..<groupCount {
             var line = "\(group)".padded(8) + absent

@@ -67,7 +67,7 @@ struct Top: AsyncParsableCommand {
             ]
             lines.append(cells.map { $0.padded(10) }.joined() + node.condition)
         }
-        let total = status.sessions.map { "\($0)" } ?? "unknown while a group has no leader"
+        let total = status.sessions.map { "\($0)" } ?? "unknown until each group's leader answers"
         lines += ["", ClusterVerdict(status).text, "sessions: \(total)"]
         return lines + status.notReadyReasons.map { "not ready: \($0)" }
     }

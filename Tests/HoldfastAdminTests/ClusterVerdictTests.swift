@@ -98,7 +98,11 @@ struct ClusterVerdictTests {
                 ["1 2", "down", "down"],
                 "partial: Uncertain: all shard groups have leaders, but no majority answers"
             ),
-            (["down", "down", "down"], "down: Not serving: no majority"),
+            (
+                ["down", "down", "down"],
+                "down: Unknown: no node answers (if they run at other addresses, name one with "
+                    + "--node)"
+            ),
         ]
         for (nodes, expected) in cases { #expect(line(status(nodes)) == expected, "\(nodes)") }
         #expect(ClusterVerdict(status(["1 2", "1 2", "down"])).reasons == ["n3: not reachable"])

@@ -1,7 +1,9 @@
 // Tests /auth/bind and /auth/refresh, from the request to the state machine.
 
+import Bytes
 import ClusterStatus
 import Commands
+import HoldfastWire
 import NIOCore
 import Secrets
 import Testing
@@ -118,6 +120,18 @@ struct BoundCookiesTests {
             site.wait(UInt64(seconds))
             #expect(site.status(try pair(reply).id) == status)
         }
+    }
+
+    @Test("an older leader's syntax error for a challenge becomes OLDLEVEL")
+    func oldLeader() throws {
+        let reader = RequestReader(
+            secrets: SystemSecrets(),
+            bounds: RequestBounds(valueBytesMax: 1)
+        )
+        let frame = RequestFrame(arguments: [[UInt8]].words("SESSION", "CREATE", "a", "CHALLENGE"))
+        guard case .keyed(let step) = try reader.read(frame) else { throw ErrorReply.syntax }
+        let result = StepResult(leaderReply: RESPValue(.syntax), to: step) { .third }
+        #expect(result.reply.asError?.code == "OLDLEVEL")
     }
 
     @Test("the configured lifetime goes to the refresh cookie alone")

@@ -72,7 +72,7 @@ package enum StepResult: Equatable, Sendable {
             case "OLDLEVEL": .failed(.oldLevel, error)
             case "ERR"
             where error.isUnknownCommand || error.isUnknownSubcommand && step.isPinned
-                || step.hasOptions(above: level()):
+                || step.hasOptions(above: level(), refusedBy: error):
                 .failed(.oldLevel, .oldLevel(needing: .latest))
             case "ERR", "WRONGTYPE", "CONFLICT", "LIMIT": .value(reply)
             // Others, such as OOM and EXECABORT, may come from the leader instead of the state
@@ -84,11 +84,12 @@ package enum StepResult: Equatable, Sendable {
 
 extension KeyedOperation {
     /// Whether this is a write whose options a leader at `level` may not know.
-    fileprivate func hasOptions(above level: ClusterLevel) -> Bool {
+    fileprivate func hasOptions(above level: ClusterLevel, refusedBy error: ErrorReply) -> Bool {
         guard case .write(let command, _) = action else { return false }
         return switch command {
         case .create, .rotate, .revoke, .refresh, .bind, .changeSubject, .setPolicy, .audited:
-            command.level > level
+            // Some options are not in the log. This node has found their syntax correct.
+            command.level > level || error == .syntax
         default: false
         }
     }

@@ -47,7 +47,6 @@ package final class Import {
     private static let rounds = 6
     /// A busy key may differ at each read.
     private static let checks = 2
-    private static let longName = "a name of more than \(RequestBounds.keyBytesMax) bytes"
 
     package init(into cluster: KnownCluster, database: Int) async throws(ProbeError) {
         target = try await ImportTarget(cluster, database: database)
@@ -128,13 +127,12 @@ package final class Import {
 
     package func compare(with url: RedisURL) async throws(ProbeError) {
         let source = try await ImportSource(url, tls: tls)
-        try await scan(source, "keys compared") { keys throws(ProbeError) in
+        try await scan(source, "keys compared") { all throws(ProbeError) in
+            let keys = skippingLongNames(all)
             for (key, here) in zip(keys, try await target.reader.read(keys.map(\.name))) {
                 switch (key.value, here) {
                 case (.absent, _): break
                 case (.unsupported(let reason), _): count(.skipped, key.name, reason)
-                case _ where key.name.count > RequestBounds.keyBytesMax:
-                    count(.skipped, key.name, Self.longName)
                 case (_, .absent): count(.missing, key.name)
                 default:
                     let difference = key.value.difference(from: here)
@@ -274,10 +272,7 @@ package final class Import {
     private func write(_ all: [Key], from source: ImportSource) async throws(ProbeError) -> [Key] {
         var written: [Key] = []
         let rules = source.rules(preferring: preference)
-        var keys = all.filter { $0.name.count <= RequestBounds.keyBytesMax }
-        for key in all where key.name.count > RequestBounds.keyBytesMax {
-            count(.skipped, key.name, Self.longName)
-        }
+        var keys = skippingLongNames(all)
         for index in keys.indices where !target.hasReceipts {
             guard case .present("list", _, _) = keys[index].value else { continue }
             keys[index].value = .unsupported("a list, which needs cluster level 4")
@@ -300,6 +295,12 @@ package final class Import {
                 replies[$0] == .integer(1)
                     && steps[$0] == (keys[$0].value == .absent ? .drop : .copy)
             }.map { keys[$0] }
+            // These may keep a later deadline, although the source has shortened it.
+            let noted = keys.indices.filter { steps[$0] == .note && histories[$0].isEarlier }.map {
+                keys[$0]
+            }
+            for (key, here) in zip(noted, try await target.reader.read(noted.map(\.name)))
+            where !here.isSame(as: key.value) { spared.insert(key.name) }
             keys = keys.indices.compactMap { record(steps[$0], on: keys[$0], replies[$0]) }
             // The cluster also refuses a key whose logout another run has just carried over.
             let gone = try await source.missing(keys.map(\.name))
@@ -307,6 +308,13 @@ package final class Import {
         }
         for key in keys { count(.undecided, key.name, "written by another run at the same time") }
         return written
+    }
+
+    private func skippingLongNames(_ keys: [Key]) -> [Key] {
+        for key in keys where key.name.count > RequestBounds.keyBytesMax {
+            count(.skipped, key.name, "a name of more than \(RequestBounds.keyBytesMax) bytes")
+        }
+        return keys.filter { $0.name.count <= RequestBounds.keyBytesMax }
     }
 
     private func steps(_ keys: [Key], _ histories: [KeyHistory], _ rules: ([UInt8]) -> ImportRules)
@@ -320,20 +328,13 @@ package final class Import {
             if case .present(_, _, let end) = keys[index].value,
                 let digest = keys[index].value.digest
             {
-                let step = rules.step(
+                return rules.step(
                     for: history,
                     digest: digest,
                     deadline: end,
                     here: here[index]?.digest,
                     deadlineHere: here[index]?.deadline ?? -1
                 )
-                // It keeps its later deadline, although the source may have shortened that.
-                if step == .note, history.isEarlier,
-                    here[index]?.isSame(as: keys[index].value) == false
-                {
-                    spared.insert(keys[index].name)
-                }
-                return step
             }
             guard keys[index].value != .absent else { return rules.step(forMissing: history) }
             // The copy of a skipped key is outdated, and may have rights that were taken away.

@@ -170,12 +170,16 @@ final class ImportTarget {
     private func refusal(_ error: ErrorReply) -> ProbeError {
         guard error.code != "OOM" else {
             return ProbeError(
-                description: "\(reader.name) replied: \(error.cause). This run has stopped; what "
-                    + "it has copied or deleted stays so. Free memory or raise the limit"
+                description: "\(reader.name) replied: \(error.cause). This run is incomplete: "
+                    + "its changes stay, but keys and logouts may be missing. Free memory "
+                    + "or raise the limit"
             )
         }
         guard !error.isUnknownCommand else {
             return ProbeError(description: "\(reader.refusal(error)); upgrade the cluster first")
+        }
+        guard error.code != "NOPERM" else {
+            return ProbeError(description: "\(reader.refusal(error)); use the role operator")
         }
         guard error == .importEnded else { return reader.refusal(error) }
         hasEnded = true

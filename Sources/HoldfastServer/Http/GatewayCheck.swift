@@ -96,7 +96,8 @@ final class GatewayCheck: Sendable {
 
     private func stepUp(to level: UInt64, isBearer: Bool) -> HttpReply {
         let reason = "another login is needed"
-        guard isBearer, request.wantsStepUpChallenge else {
+        // No login helps if the proxy has sent an invalid level.
+        guard isBearer, request.wantsStepUpChallenge, level != .max else {
             return Self.refusal(.forbidden, reason, isBearer ? "insufficient_scope" : nil)
         }
         let error = "insufficient_user_authentication"

@@ -160,7 +160,8 @@ extension Dispatcher {
         case .reply(let reply):
             let result = StepResult(leaderReply: reply, to: step.operation) {
                 step.ticket == nil
-                    ? host.level(of: node.group(ofSlot: step.operation.slot)) : .latest
+                    ? host.level(of: node.group(ofSlot: step.operation.slot))
+                    : host.hasMember(below: .latest) ? .third : .latest
             }
             leaderAnswered(step, of: request, with: result)
         case .lost where step.isWrite && step.ticket == nil:
