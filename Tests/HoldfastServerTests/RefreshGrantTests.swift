@@ -79,6 +79,10 @@ struct RefreshGrantTests {
             let next = SystemSecrets().challenge(of: reply["refresh_token"].utf8)
             #expect(reply.values("DPoP-Nonce") == [next])
         }
+        site.wait(31)
+        #expect(try refresh(token, TestDevice().dpop(token))["reason"] == "mismatch")
+        #expect(site.send("SESSION LIST alice") != .array([]))
+        #expect(try refresh(token, device.dpop(token))["reason"] == "reused")
     }
 
     @Test(

@@ -68,6 +68,11 @@ extension StateMachine {
         let view = SessionView(payload: records.payload(record))
         // If the policy only warns, the request still counts as a use.
         if policy(of: view).binding.action == .warn { touch(record) }
+        recordEvent(mismatch, in: record, ip: misuse.ip)
+    }
+
+    mutating func recordEvent(_ mismatch: Mismatch, in record: RecordID, ip: ArraySlice<UInt8>) {
+        let view = SessionView(payload: records.payload(record))
         guard view.isReportDue(at: time) else { return }
         _ = changeBinding(of: record) { binding, time in
             binding.reportedAt = time
@@ -76,7 +81,7 @@ extension StateMachine {
         var event = SessionEvent(.mismatch, view.handle, at: time)
         event.subject = view.subject
         event.reason = Array(mismatch.names.utf8)[...]
-        event.ip = misuse.ip
+        event.ip = ip
         events.append(event)
     }
 

@@ -147,6 +147,11 @@ extension StateMachine {
         }
         var session = SessionView(payload: payload)
         guard let tokens = session.tokens else { return .sessionNotFound }
+        // Without its key a token is harmless, so even an old one need not end the session.
+        if tokens.needsProof, refresh.key != session.bindingRecord.key?.hash {
+            recordEvent(.key, in: record, ip: refresh.client.ip)
+            return .notRefreshed(.mismatch(session, .key, .refuse))
+        }
         let isRepeat = refresh.token != tokens.current
         let isInGrace = session.seed.map { $0.until > time } ?? false
         let isPrevious = refresh.token == tokens.previous
@@ -257,8 +262,7 @@ extension StateMachine {
         if refresh.isLogin, policy.binding.action != .refuse {
             mismatch.formIntersection(policy.missing(in: refresh.client))
         }
-        let needsProof = session.tokens?.needsProof == true
-        if needsProof || policy.binding.proofEvery != nil || refresh.key != nil,
+        if policy.binding.proofEvery != nil || refresh.key != nil,
             refresh.key == nil || refresh.key != session.bindingRecord.key?.hash
         {
             mismatch.insert(.key)
@@ -266,8 +270,8 @@ extension StateMachine {
         guard !mismatch.isEmpty else { return nil }
         _ = apply([Misuse(handle: session.handle, kind: .mismatch(mismatch), ip: refresh.client.ip)]
         )
-        let action = needsProof && mismatch.contains(.key) ? .refuse : policy.binding.action
-        return action == .warn ? nil : .notRefreshed(.mismatch(session, mismatch, action))
+        guard policy.binding.action != .warn else { return nil }
+        return .notRefreshed(.mismatch(session, mismatch, policy.binding.action))
     }
 
     /// Handles an old token. Two parties have had the session's tokens, and either may be the
