@@ -38,9 +38,9 @@ extension ClusterStatus {
         }
         guard errors.contains(where: { $0.isDenial || $0.isDistrust }) else { return nil }
         guard errors.allSatisfy(\.isDistrust) else {
-            return "some nodes run, but the login or TLS fails, so this view is incomplete: after "
-                + "a change of keys, see 'holdfast keys status'; a node with a new disk needs "
-                + "'holdfast members replace'"
+            return "some nodes run, but the login or TLS fails, so this view is incomplete: check "
+                + "their addresses; after a change of keys, see 'holdfast keys status'; a node "
+                + "with a new disk needs 'holdfast members replace'"
         }
         return "TLS fails with every node: check --ca, or the keys and 'cluster-id' of the "
             + "configuration"

@@ -67,6 +67,7 @@ struct CanStop: AsyncParsableCommand {
         }
         guard obstacles.isEmpty else {
             reportError("do not stop \(name): \(obstacles.joined(separator: "; "))")
+            if let silence = status.silence { reportError(silence) }
             throw ExitCode(1)
         }
     }

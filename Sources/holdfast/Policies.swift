@@ -93,7 +93,15 @@ struct PolicySet: AsyncParsableCommand {
     func run() async throws {
         let policy = policy
         try await options.run { client in
-            try await client.policies.set(policy)
+            do throws(HoldfastError) {
+                try await client.policies.set(policy)
+            } catch {
+                // A node of an earlier release reports only a syntax error.
+                if policy.countsOwnSessions, error.refusal == .error {
+                    reportError("note: --count-own needs cluster level 4")
+                }
+                throw error
+            }
             options.show(policy.report)
         }
     }

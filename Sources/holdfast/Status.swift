@@ -58,7 +58,7 @@ extension ClusterStatus {
             )
         }
         lines += unfinishedChanges
-        if let advice = accessAdvice ?? silence { lines.append(advice) }
+        lines += [silence, accessAdvice].compactMap(\.self)
         let absent = silence != nil || accessAdvice != nil ? "?" : "none"
         lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]
         for group in 0..<groupCount {
