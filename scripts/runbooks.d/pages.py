@@ -15,6 +15,7 @@ Steps = Callable[..., None]
 EXCLUDED = {
     "audit": "its commands only read a cluster, and write to the machine's logs",
     "containers": "needs an image and a container runtime: see scripts/package --test",
+    "erasure": "needs unencrypted disks to search: scripts/places runs its commands",
     "install": "needs machines with apt and systemd: see scripts/package --test",
     "monitoring#Prometheus": "configures Prometheus, not a cluster",
 }

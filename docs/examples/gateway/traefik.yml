@@ -15,7 +15,7 @@ http:
         trustForwardHeader: false
         # Drops what the browser sent under these names, and copies the node's headers. To PHP and
         # WSGI, X_Session_Subject and X.Session.Subject are X-Session-Subject.
-        authResponseHeadersRegex: (?i)^X[^a-z0-9]Session[^a-z0-9](Subject|Handle|Level)$
+        authResponseHeadersRegex: (?i)^X[^a-z0-9]Session[^a-z0-9](Subject|Handle|Level|Places)$
         # With 'rotate: on' in the nodes' configuration, also this line, and 'private' on the routers:
         # addAuthCookiesToResponse: [__Host-session]
     holdfast-aal2:
@@ -38,4 +38,5 @@ http:
           "X{{ $a }}Session{{ $b }}Subject": ""
           "X{{ $a }}Session{{ $b }}Handle": ""
           "X{{ $a }}Session{{ $b }}Level": ""
+          "X{{ $a }}Session{{ $b }}Places": ""
           # {{ end }}{{ end }}

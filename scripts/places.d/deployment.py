@@ -1,0 +1,1 @@
+../tokens.d/deployment.py
