@@ -1,6 +1,8 @@
-// Compares positions in the cluster's event stream, so that a reader can stop at a fixed one.
+// Compares positions in the cluster's event stream, so that a reader can stop at a fixed one,
+// and finds the time since which the stream is complete.
 
 import Commands
+package import Sealing
 import StateMachine
 
 package enum EventProgress {
@@ -12,5 +14,15 @@ package enum EventProgress {
             cluster == endCluster, ids.count == endIDs.count
         else { return false }
         return zip(ids, endIDs).allSatisfy { $0 >= $1 }
+    }
+
+    /// Returns a time since which no event is missing, in a cluster that has dropped some.
+    /// `oldestEvents` has the time of each group's oldest event, in milliseconds since 1970.
+    package static func completeSince(oldestEvents: [Int64], now: CreationTime) -> CreationTime {
+        guard let latest = oldestEvents.max() else { return now }
+        // All events of one group may have expired while another group still keeps older ones.
+        // This is a day less than `Limits.eventLifetime`, because `now` is not the cluster's clock.
+        let expiredUntil = now.unixSeconds - 29 * 86_400
+        return CreationTime(unixSeconds: max(latest / 1_000, expiredUntil) + 1) ?? now
     }
 }

@@ -10,6 +10,10 @@ package import Bytes
 package struct SyslogMessage {
     /// Facility 10: security and authorization.
     private static let facility = 10
+    /// These events are warnings (severity 4); all others are informational (6).
+    private static let warningPrefixes = [
+        "authn_login_fail", "authz_fail", "excess_", "malicious_", "session_used_from_two_places",
+    ]
 
     /// rsyslog reads 8,096 bytes of a message by default. The rest is for a relay's longer header.
     package static let bytesMax = 8_000
@@ -24,11 +28,8 @@ package struct SyslogMessage {
     /// Returns the message; `line` is the event with the hash of the previous line.
     package func encoded(_ event: JSON, line: [UInt8]) -> [UInt8] {
         let name = event["event"] ?? ""
-        // Refusals are warnings (4), all other events are informational (6).
-        let isRefusal = ["authn_login_fail", "authz_fail", "excess_", "malicious_"].contains(
-            where: name.hasPrefix
-        )
-        let priority = Self.facility * 8 + (isRefusal ? 4 : 6)
+        let isWarning = Self.warningPrefixes.contains(where: name.hasPrefix)
+        let priority = Self.facility * 8 + (isWarning ? 4 : 6)
         let time = Self.headerField(event["time"] ?? "", bytesMax: 32)
         let messageID = Self.headerField(name, bytesMax: 32)
         let head = "<\(priority)>1 \(time) \(host) holdfast - \(messageID) - "

@@ -36,7 +36,7 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         /// `Secure`, has no domain, and is valid for all paths.
         public var cookieName = "__Host-session"
         /// Whether the cookie is `Secure`. Set this to `false` only for tests over plain HTTP;
-        /// `cookieName` must then not begin with `__Host-`.
+        /// the names of the cookies must then not begin with `__Host-`.
         public var isSecure = true
         /// Whether a request may present its token as `Authorization: Bearer`, as apps do. Such a
         /// token takes precedence over the cookie, and a 401 then has the challenge of RFC 6750.
@@ -44,14 +44,18 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         /// How long the browser keeps the cookie; `nil` means until the browser is closed. The
         /// store determines how long the session lives.
         public var cookieLife: Duration?
+        /// The name of a long-lived cookie, such as `__Host-device`, that a login sets and uses as
+        /// its device id; `nil` for none. See ``RequestSession/deviceRecognition``. Needs cluster
+        /// level 4.
+        public var deviceCookieName: String?
         /// How long each call to the store may take before the request fails with 503. Above zero;
         /// default 3 s, which is longer than most elections. The client's own deadline applies too.
         /// After a call has timed out, further calls wait at most half a second, until the store
         /// answers again or ten seconds pass without a timeout.
         public var deadline: Duration = .seconds(3)
-        /// Returns a request's origin, for device lists and for policies that bind sessions. The
-        /// default supplies only the user agent, because which address header can be trusted
-        /// depends on your proxy.
+        /// Returns a request's origin, for device lists and for policies that bind sessions or
+        /// track places. The default supplies only the user agent, because your proxy determines
+        /// which headers can be trusted for the address and the place.
         public var origin: @Sendable (Request, Context) -> Origin = { request, _ in
             Origin(agent: request.headers[.userAgent])
         }
@@ -69,8 +73,9 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
     ///   - client: A client of the cluster.
     ///   - configuration: Settings of the cookie, the deadline and the origin.
     public init(client: HoldfastClient, configuration: Configuration = Configuration()) {
+        let names = [configuration.cookieName, configuration.deviceCookieName ?? ""]
         precondition(
-            configuration.isSecure || !configuration.cookieName.hasPrefix("__Host-"),
+            configuration.isSecure || !names.contains { $0.hasPrefix("__Host-") },
             "browsers refuse a __Host- cookie that is not Secure"
         )
         store = StoreAccess(client, deadline: configuration.deadline)
@@ -88,7 +93,10 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         let session = RequestSession(
             store,
             from: origin,
-            challenges: configuration.acceptsBearerTokens
+            challenges: configuration.acceptsBearerTokens,
+            deviceCookie: configuration.deviceCookieName.map {
+                request.cookieValue(named: $0) ?? ""
+            }
         )
         let cookieValue = request.cookieValue(named: configuration.cookieName)
         // An application may use bearer tokens of its own beside the cookie.
@@ -104,7 +112,7 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
             var response = try await next(request, context)
             await session.rotateIfDue(context.logger)
             if let change = session.takeCookie() {
-                response.setSessionCookie(cookie(change))
+                response.setSessionCookies(cookies(change, of: session))
             } else if session.issuedTokens.withLockedValue({ $0 })
                 || session.current != nil && response.headers[.cacheControl] == nil
             {
@@ -116,19 +124,32 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
             await session.rotateIfDue(context.logger)
             guard let change = session.takeCookie() else { throw error }
             // The token was replaced or revoked: the error response must still update the cookie.
-            throw ErrorWithCookie(error: error, cookie: cookie(change))
+            throw ErrorWithCookie(error: error, cookies: cookies(change, of: session))
         }
     }
 
-    private func cookie(_ change: RequestSession.CookieChange) -> Cookie {
+    private func cookies(
+        _ change: RequestSession.CookieChange,
+        of session: RequestSession
+    ) -> [Cookie] {
         let lifetimeSeconds = configuration.cookieLife.map { Int($0.components.seconds) }
         let (value, maxAge): (String, Int?) =
             switch change {
             case .set(let token): (token.rawValue, lifetimeSeconds)
             case .delete: ("", 0)
             }
-        return Cookie(
-            name: configuration.cookieName,
+        var cookies = [cookie(configuration.cookieName, value, maxAge: maxAge)]
+        if let name = configuration.deviceCookieName,
+            let id = session.issuedDeviceID.withLockedValue({ $0 })
+        {
+            cookies.append(cookie(name, id, maxAge: DeviceCookie.lifetimeSeconds))
+        }
+        return cookies
+    }
+
+    private func cookie(_ name: String, _ value: String, maxAge: Int?) -> Cookie {
+        Cookie(
+            name: name,
             value: value,
             maxAge: maxAge,
             path: "/",
@@ -171,18 +192,18 @@ extension Request {
 }
 
 extension Response {
-    /// Sets the cookie and overrides the handler's `Cache-Control`: a response that contains a
+    /// Sets the cookies and overrides the handler's `Cache-Control`: a response that contains a
     /// session token must not be cached.
-    fileprivate mutating func setSessionCookie(_ cookie: Cookie) {
-        setCookie(cookie)
+    fileprivate mutating func setSessionCookies(_ cookies: [Cookie]) {
+        for cookie in cookies { setCookie(cookie) }
         headers[.cacheControl] = "no-store"
     }
 }
 
-/// A handler's error, with the session cookie for its response.
+/// A handler's error, with the cookies for its response.
 private struct ErrorWithCookie: HTTPResponseError {
     let error: any Error
-    let cookie: Cookie
+    let cookies: [Cookie]
 
     var status: HTTPResponse.Status {
         (error as? any HTTPResponseError)?.status ?? .internalServerError
@@ -195,7 +216,7 @@ private struct ErrorWithCookie: HTTPResponseError {
         } else {
             context.logger.error("handler failed", metadata: ["error": "\(error)"])
         }
-        response.setSessionCookie(cookie)
+        response.setSessionCookies(cookies)
         return response
     }
 }

@@ -25,6 +25,7 @@ public final class RequestSession: Sendable {
         /// Whether the token came as a bearer token, so that no cookie can replace it.
         var isBearer = false
         var canRefresh = false
+        var deviceRecognition: Session.DeviceRecognition?
     }
 
     private let store: StoreAccess?
@@ -33,6 +34,10 @@ public final class RequestSession: Sendable {
     private let challenges: Bool
     /// Whether the response has tokens in its body, so that it must not be cached.
     let issuedTokens = NIOLockedValueBox(false)
+    /// The request's device cookie: empty if it has none, `nil` if none is configured.
+    private let deviceCookie: String?
+    /// The device cookie for the response, after a login.
+    let issuedDeviceID = NIOLockedValueBox<String?>(nil)
     private let state = NIOLockedValueBox(State())
 
     /// Creates a placeholder, which the middleware replaces.
@@ -40,12 +45,19 @@ public final class RequestSession: Sendable {
         store = nil
         origin = Origin()
         challenges = false
+        deviceCookie = nil
     }
 
-    init(_ store: StoreAccess, from origin: Origin, challenges: Bool = false) {
+    init(
+        _ store: StoreAccess,
+        from origin: Origin,
+        challenges: Bool = false,
+        deviceCookie: String? = nil
+    ) {
         self.store = store
         self.challenges = challenges
         self.origin = origin
+        self.deviceCookie = deviceCookie
     }
 
     // MARK: Identity
@@ -66,6 +78,16 @@ public final class RequestSession: Sendable {
 
     /// Whether the token has expired while its session lives, so that its holder should refresh it.
     public var canRefresh: Bool { state.withLockedValue { $0.canRefresh } }
+
+    /// The session's change of place since its latest login, if its policy tracks places. The
+    /// session stays valid; ``stepUp(to:)`` clears the alert.
+    public var placeAlert: ValidSession.PlaceAlert? { current?.placeAlert }
+
+    /// Whether the device is known, if this request has logged in with a device id: from the
+    /// device cookie, or in `SessionOptions.deviceID`.
+    public var deviceRecognition: Session.DeviceRecognition? {
+        state.withLockedValue { $0.deviceRecognition }
+    }
 
     /// The 401 for a request without a sufficient session.
     private var refusal: HTTPError { makeRefusal(assurance: nil) }
@@ -152,8 +174,8 @@ public final class RequestSession: Sendable {
     ///
     /// - Parameters:
     ///   - subject: The session's owner.
-    ///   - options: Properties of the session. If address or user agent are `nil`, they are taken
-    ///     from the request. Set its `guest` to ``token`` to keep a guest's fields.
+    ///   - options: Properties of the session. If address, user agent or place are `nil`, they are
+    ///     taken from the request. Set its `guest` to ``token`` to keep a guest's fields.
     /// - Throws: 503 if the store cannot be reached; `HoldfastError` if it refuses.
     public func logIn(as subject: String, _ options: SessionOptions = SessionOptions()) async throws
     {
@@ -164,6 +186,12 @@ public final class RequestSession: Sendable {
                 message: "a cookie cannot carry a refresh token; call logInDevice"
             )
         }
+        var options = options
+        if options.deviceID == nil, let deviceCookie {
+            let id = DeviceCookie.deviceID(from: deviceCookie)
+            options.deviceID = id
+            issuedDeviceID.withLockedValue { $0 = id }
+        }
         _ = try await create(for: subject, options)
     }
 
@@ -173,6 +201,7 @@ public final class RequestSession: Sendable {
         var options = options
         options.ip = options.ip ?? origin.ip
         options.agent = options.agent ?? origin.agent
+        options.place = options.place ?? origin.place
         let resolvedOptions = options
         // Revoke first: the subject may have reached its session limit.
         if let token, token != options.guest {
@@ -189,7 +218,8 @@ public final class RequestSession: Sendable {
                 token: created.token,
                 session: ValidSession(created, with: resolvedOptions),
                 cookie: created.refreshToken == nil ? .set(created.token) : nil,
-                isBearer: created.refreshToken != nil
+                isBearer: created.refreshToken != nil,
+                deviceRecognition: created.deviceRecognition
             )
         }
         if created.guest == .adopted { try await validate(created.token) }
@@ -234,7 +264,8 @@ public final class RequestSession: Sendable {
             $0 = State(
                 token: new.token,
                 cookie: $0.isBearer ? nil : .set(new.token),
-                isBearer: $0.isBearer
+                isBearer: $0.isBearer,
+                deviceRecognition: $0.deviceRecognition
             )
         }
         try await validate(new.token)
@@ -273,6 +304,21 @@ public final class RequestSession: Sendable {
         if !keepsThisOne {
             state.withLockedValue { $0 = State(cookie: $0.isBearer ? nil : .delete) }
         }
+        return count
+    }
+
+    /// Logs out on all devices, and erases the user's devices and history; see `Sessions.forget`.
+    ///
+    /// - Returns: How many sessions ended.
+    /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached.
+    @discardableResult
+    public func forget() async throws -> Int {
+        let store = try requireStore()
+        let subject = try require().state.subject
+        let count = try await store.perform { deadline in
+            try await store.sessions.forget(subject, deadline: deadline)
+        }
+        state.withLockedValue { $0 = State(cookie: $0.isBearer ? nil : .delete) }
         return count
     }
 

@@ -81,6 +81,9 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "Action if one of these does not match: refuse, step-up, warn.")
     var mismatch: Policy.MismatchRule?
 
+    @Flag(help: "Report sessions that move, or are used from two places in turn. Ends none.")
+    var places = false
+
     func validate() throws {
         guard maxEvict == nil || maxReject == nil else {
             throw ValidationError("--max-evict and --max-reject cannot be combined")
@@ -99,6 +102,9 @@ struct PolicySet: AsyncParsableCommand {
                 // A node of an earlier release reports only a syntax error.
                 if policy.countsOwnSessions, error.refusal == .error {
                     reportError("note: --count-own needs cluster level 4")
+                }
+                if places, error.refusal == .error {
+                    reportError("note: --places needs cluster level 4")
                 }
                 throw error
             }
@@ -122,6 +128,7 @@ struct PolicySet: AsyncParsableCommand {
         policy.agent = agent ?? .off
         policy.proofEvery = proof.map { .seconds($0) }
         policy.mismatch = mismatch ?? .refuse
+        policy.tracksPlaces = places
         return policy
     }
 }
@@ -232,14 +239,17 @@ extension Policy {
         func seconds(_ duration: Duration?) -> Report.Value {
             duration.map { .number($0.components.seconds) } ?? .none
         }
-        return [
+        var rows: [(name: String, value: Report.Value)] = [
             ("name", .text(name)), ("idle", seconds(idle)), ("ttl", seconds(lifetime)),
             ("max", cap.map { .text($0.text) } ?? .none), ("rotate", seconds(rotateAfter)),
             ("grace", seconds(grace)), ("reuse", .text(reuse.rawValue)),
             ("remember", seconds(remember)), ("ip", .text(address.rawValue)),
             ("agent", .text(agent.rawValue)), ("proof", seconds(proofEvery)),
             ("mismatch", .text(mismatch.rawValue)), ("refresh", seconds(tokenLifetime)),
-        ] + (countsOwnSessions ? [("count", .text("own"))] : [])
+        ]
+        if countsOwnSessions { rows.append(("count", .text("own"))) }
+        if tracksPlaces { rows.append(("places", .text("on"))) }
+        return rows
     }
 
     /// The policy's effects, with the durations that the server uses.
@@ -250,9 +260,12 @@ extension Policy {
             return "  can be ended by a login with '\(other.name)', whose maximum of \(count) "
                 + "counts all policies (see --count-own)"
         }
-        let lines =
+        var lines =
             ["A session with the policy '\(name)':"] + timeoutLines + evictions + rotationLines
             + bindingLines
+        if tracksPlaces {
+            lines.append("  is reported, but not ended, if it moves or is used from two places")
+        }
         let level = assuranceLevel.map { "meets the limits of NIST SP 800-63B, AAL\($0)" }
         let none = "meets no limits of NIST SP 800-63B: that has to be justified"
         return lines + [level ?? none]

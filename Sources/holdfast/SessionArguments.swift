@@ -32,6 +32,11 @@ struct OriginOptions: ParsableArguments {
 
     @Option(help: "The holder's user agent.")
     var agent: String?
+
+    @Option(help: "A label of the holder's place, such as a country, for a policy with --places.")
+    var place: String?
+
+    var value: Origin { Origin(ip: ip, agent: agent, place: place) }
 }
 
 struct AssuranceOptions: ParsableArguments {

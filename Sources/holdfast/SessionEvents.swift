@@ -142,9 +142,8 @@ struct SessionEventsCommand: AsyncParsableCommand {
         let oldest = try await client.sessions.eventPage(after: beginning, limit: 1)
         guard oldest.lostGroups > 0 else { return nil }
         // The limit applies per group, so these are the oldest events that each group still has.
-        // All groups are complete after the latest of them; round its time up to a second.
-        let latest = oldest.events.map(\.at.millisecondsSince1970).max()
-        return latest.flatMap { CreationTime(unixSeconds: $0 / 1_000 + 1) } ?? .now
+        let times = oldest.events.map(\.at.millisecondsSince1970)
+        return EventProgress.completeSince(oldestEvents: times, now: .now)
     }
 
     private func lines(of page: EventPage) -> [String] {
@@ -224,7 +223,7 @@ struct CompletenessMarks {
 }
 
 extension SessionEvent {
-    fileprivate var report: Report {
+    var report: Report {
         var rows: [(name: String, value: Report.Value)] = [
             ("id", .text(id)), ("kind", .text(kind.rawValue)), ("at", .time(at)),
             ("handle", .text(handle.rawValue)), ("subject", .text(subject)),

@@ -44,7 +44,7 @@ struct SessionRefresh: AsyncParsableCommand {
         try await options.run { client in
             let refresh = try await client.sessions.refresh(
                 token,
-                from: Origin(ip: origin.ip, agent: origin.agent),
+                from: origin.value,
                 assurance: login.aal,
                 methods: login.amr,
                 proof: proof

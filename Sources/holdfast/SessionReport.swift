@@ -31,6 +31,10 @@ struct Report {
         }
         if let end = session.tokenExpiresAt { rows.append(("id-expires-at", .time(end))) }
         if let guest = session.guest { rows.append(("guest", .text(guest.rawValue))) }
+        if let device = session.deviceRecognition {
+            rows.append(("device-status", .text(device.status.rawValue)))
+            rows.append(("device-aal", .number(Int64(device.assurance))))
+        }
         self.init(rows)
     }
 
@@ -49,12 +53,13 @@ struct Report {
         if !session.differences.isEmpty {
             rows.append(("mismatch", .text(Self.names(session.differences))))
         }
+        if let alert = session.placeAlert { rows.append(("places", .text(alert.rawValue))) }
         rows.append(("fields", .fields(session.exactFields)))
         self.init(rows)
     }
 
     init(_ session: SessionInfo) {
-        let rows: [(name: String, value: Value)] = [
+        var rows: [(name: String, value: Value)] = [
             ("handle", .text(session.handle.rawValue)), ("version", .number(session.version)),
             ("created-at", .time(session.createdAt)), ("issued-at", .time(session.issuedAt)),
             ("logged-in-at", .time(session.loggedInAt)),
@@ -65,7 +70,10 @@ struct Report {
             ("aal", .number(Int64(session.assurance))),
             ("policy", .text(session.policy.isEmpty ? "default" : session.policy)),
         ]
-        self.init(session.methods.isEmpty ? rows : rows + [("amr", .text(session.methods))])
+        if !session.methods.isEmpty { rows.append(("amr", .text(session.methods))) }
+        if let ip = session.lastIP { rows.append(("last-ip", .text(ip))) }
+        if let place = session.lastPlace { rows.append(("last-place", .text(place))) }
+        self.init(rows)
     }
 
     static func names(_ parts: Set<Mismatch.Part>) -> String {

@@ -25,7 +25,8 @@ struct SessionCommand: AsyncParsableCommand {
             SessionRefresh.self,
             SessionRevoke.self, SessionRevokeAll.self, SessionList.self, SessionGet.self,
             SessionSet.self, SessionUnset.self, SessionTake.self, SessionSetAll.self,
-            SessionUnsetAll.self, SessionEventsCommand.self,
+            SessionUnsetAll.self, SessionEventsCommand.self, SessionHistory.self,
+            SessionForget.self,
         ]
     )
 }
@@ -125,6 +126,9 @@ struct SessionCreate: AsyncParsableCommand {
     @Option(help: "A label of the device, for lists.")
     var device: String?
 
+    @Option(help: "A long-lived random id of the device. The output says whether it is known.")
+    var deviceID: String?
+
     @OptionGroup var login: AssuranceOptions
 
     @Flag(help: "Issue a short-lived id and a refresh token.")
@@ -150,8 +154,8 @@ struct SessionCreate: AsyncParsableCommand {
             lifetime: ttl.map { .seconds($0) }
         )
         session.policy = policy
-        (session.ip, session.agent) = (origin.ip, origin.agent)
-        session.device = device
+        (session.ip, session.agent, session.place) = (origin.ip, origin.agent, origin.place)
+        (session.device, session.deviceID) = (device, deviceID)
         (session.assurance, session.methods) = (login.aal, login.amr)
         (session.issuesRefreshToken, session.publicKey) = (refresh, key?.bytes)
         (session.guest, session.requestKey) = (try guest?.token(), requestKey)
@@ -303,7 +307,7 @@ struct SessionValidate: AsyncParsableCommand {
         try await options.run { client in
             let (answer, canRefresh) = try await client.sessions.check(
                 token,
-                from: Origin(ip: origin.ip, agent: origin.agent),
+                from: origin.value,
                 touch: !noTouch,
                 fields: .all
             )

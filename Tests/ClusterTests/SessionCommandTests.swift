@@ -4,6 +4,7 @@ import ClusterConfig
 import Foundation
 import HoldfastClient
 import HoldfastServer
+import HoldfastWire
 import Testing
 
 @Suite("holdfast session", .serialized)
@@ -139,6 +140,53 @@ struct SessionCommandTests {
                 #expect(!text.contains("\u{1b}") && !text.contains("\r"))
                 #expect(text.components(separatedBy: "\nhandle ").count <= 2, "\(text)")
             }
+        }
+    }
+
+    @Test("places, devices and an erasure reach the output, the trail and the list of handles")
+    func theftAndErasure() async throws {
+        try await TestCluster.with(nodeCount: 1, groupCount: 2) { cluster in
+            // The other administrative events are in group 0.
+            #expect(HashSlot.group(of: HashSlot.of(Array("bob".utf8)), groupCount: 2) == 1)
+            let shell = Shell(cluster: cluster)
+            func tool(_ arguments: String...) throws -> String {
+                let result = try cluster.holdfast(
+                    arguments + ["--config", cluster.configurationPath]
+                )
+                #expect(result.code == 0, "\(result.text)")
+                return result.text
+            }
+            #expect(try tool("policy", "set", "default", "--places").contains("\nplaces "))
+            #expect(try tool("policy", "explain").contains("two places"))
+            _ = try tool("session", "create", "bob", "--device-id", "a")
+            let login = try shell.json("create", "bob", "--device-id", "b", "--place", "DE").object
+            #expect(login["device-status"] as? String == "new")
+            let id = try #require(login["id"] as? String)
+            let label = "BR\u{1b}[2J\n"
+            let alerts = try [label, "DE", label].map {
+                try shell.json("validate", id, "--place", $0).object["places"] as? String
+            }
+            #expect(alerts == ["moved", "moved", "two-places"])
+            for command in ["list", "history"] {
+                #expect(try tool("session", command, "bob").contains(#"BR\u{1b}[2J\n"#))
+            }
+            let path = cluster.directory + "/audit.log"
+            _ = try tool("audit", "follow", path, "--once")
+            #expect(try shell.json("forget", "bob", "--by", "eve").object["ended"] as? Int == 2)
+            #expect(try tool("session", "history", "bob", "--json") == "[]\n")
+            let handles = try tool("session", "events", "--all", "--once", "--handles")
+            #expect(handles.contains("\(id.prefix(22)) revoked\n"))
+            #expect(handles.contains("# complete until") && !handles.contains(" since "))
+            _ = try tool("audit", "follow", path, "--once")
+            #expect(try cluster.holdfast(["audit", "verify", path]).code == 0)
+            let trail = try String(contentsOfFile: path, encoding: .utf8)
+            for text in [
+                "session_moved", "session_used_from_two_places", "authn_login_new_device",
+                #""sensitive_delete","kind":"forgotten","subject":"bob","by":"eve""#,
+            ] {
+                #expect(trail.components(separatedBy: text).count == 2, "\(text) in \(trail)")
+            }
+            #expect(!trail.contains("audit_events_lost"))
         }
     }
 

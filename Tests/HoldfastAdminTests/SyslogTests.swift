@@ -62,6 +62,9 @@ struct SyslogTests {
             "<86>1 2026-12-21T10:00:00.000Z myhost<34>1 holdfast - session_created - {\"time\""
         #expect(text.hasPrefix(head), "\(text)")
         #expect(!text.unicodeScalars.contains { $0.value < 0x20 || $0.value == 0x85 })
+        for (name, priority) in ["session_used_from_two_places": "<84>", "session_moved": "<86>"] {
+            #expect(format.encoded(["event": .text(name)], line: []).starts(with: priority.utf8))
+        }
         let refused: JSON = ["event": .text("authn_login_fail")]
         #expect(
             String(decoding: format.encoded(refused, line: []), as: UTF8.self)

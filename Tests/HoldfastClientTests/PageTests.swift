@@ -48,6 +48,25 @@ struct PageTests {
         }
     }
 
+    @Test("signs of theft")
+    func theft() async throws {
+        let installationID = "f3a1c07e"
+        var policy = Policy(name: "default")
+        policy.tracksPlaces = true
+        try await client.policies.set(policy)
+
+        var options = SessionOptions()
+        options.deviceID = installationID
+        options.place = "DE"
+        let session = try await client.sessions.create(for: "user-17", options)
+        if session.deviceRecognition?.status == .new { print("ask for a second factor") }
+        let found = try await client.sessions.validate(session.token, from: Origin(place: "BR"))
+        if case .valid(let valid) = found, valid.placeAlert == .twoPlaces {
+            print("ask for a second factor")
+        }
+        #expect(try await client.sessions.history(of: "user-17").first?.kind == .moved)
+    }
+
     @Test("a session")
     func session() async throws {
         let session = try await client.sessions.create(for: "user-17")

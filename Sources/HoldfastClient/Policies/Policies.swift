@@ -178,6 +178,9 @@ public struct Policy: Hashable, Sendable {
     public var proofEvery: Duration?
     /// The action when a token is presented from an origin that does not match.
     public var mismatch = MismatchRule.refuse
+    /// Whether sessions remember their last places, and report changes in events and in
+    /// ``ValidSession/placeAlert``. It refuses no token. Needs cluster level 4.
+    public var tracksPlaces = false
 
     /// Creates a policy without limits.
     ///
@@ -216,6 +219,7 @@ extension Policy {
         arguments.addOption("AGENT", agent.rawValue)
         try arguments.addSeconds("PROOF", proofEvery, minimum: 1)
         arguments.addOption("MISMATCH", mismatch.rawValue)
+        if tracksPlaces { arguments.addOption("PLACES", "ON") }
         return arguments
     }
 }
@@ -239,6 +243,7 @@ extension ListedPolicy {
         policy.agent = try map.choice("agent")
         policy.proofEvery = try map.optionalSeconds("proof")
         policy.mismatch = try map.choice("mismatch")
+        policy.tracksPlaces = map.has("places")
         self.init(
             policy: policy,
             revision: try map.number("revision"),

@@ -1,14 +1,17 @@
 // The origin of a request, and how it differs from the one that the session is bound to.
 
-/// The network address and the user agent that a token is presented from.
+/// The network address, the user agent and the place that a token is presented from.
 ///
-/// Take the address from a source that you trust, such as your proxy, never from a header that any
-/// client can set.
+/// Take the address and the place from a source that you trust, such as your proxy, never from a
+/// header that any client can set.
 public struct Origin: Hashable, Sendable {
     /// An IPv4 or IPv6 address.
     public var ip: String?
     /// The `User-Agent` of the request. The server uses the first 1,024 bytes.
     public var agent: String?
+    /// A label such as a country, for ``Policy/tracksPlaces``. The server uses the first 64 bytes.
+    /// Without a label, the place is the network of ``ip``. Needs cluster level 4.
+    public var place: String?
 
     /// Creates an origin; `nil` means unknown.
     ///
@@ -18,6 +21,17 @@ public struct Origin: Hashable, Sendable {
     public init(ip: String? = nil, agent: String? = nil) {
         self.ip = ip
         self.agent = agent
+    }
+
+    /// Creates an origin with a place; `nil` means unknown.
+    ///
+    /// - Parameters:
+    ///   - ip: An IPv4 or IPv6 address.
+    ///   - agent: The `User-Agent` of the request.
+    ///   - place: See ``place``.
+    public init(ip: String? = nil, agent: String? = nil, place: String?) {
+        self.init(ip: ip, agent: agent)
+        self.place = place
     }
 }
 

@@ -31,6 +31,11 @@ public struct SessionOptions: Sendable {
     public var agent: String?
     /// A device label to show in session lists; at most 256 bytes.
     public var device: String?
+    /// A long-lived random text that identifies the device, such as a cookie; 1 to 256 bytes. The
+    /// answer is ``Session/deviceRecognition``. Needs cluster level 4.
+    public var deviceID: String?
+    /// The place of the login; see ``Origin/place``.
+    public var place: String?
     /// The assurance level of the login, 1 to 3 as in NIST SP 800-63B; `nil` for the server's
     /// default.
     public var assurance: Int?
@@ -84,9 +89,9 @@ extension SessionOptions {
         try arguments.addSeconds("IDLE", idle, minimum: 0)
         try arguments.addSeconds("TTL", lifetime, minimum: 1)
         arguments.addOption("POLICY", policy)
-        arguments.addOption("IP", ip)
-        arguments.addOption("AGENT", agent)
+        arguments.addOrigin(Origin(ip: ip, agent: agent, place: place))
         arguments.addOption("DEVICE", device)
+        arguments.addOption("DEVICE-ID", deviceID)
         try arguments.addLogin(assurance, methods)
         if issuesRefreshToken { arguments.add("REFRESH") }
         arguments.addOption("FROM", guest?.rawValue)
@@ -120,6 +125,13 @@ struct Arguments {
         guard let value else { return }
         add(name)
         add(value)
+    }
+
+    /// Adds the known parts of an origin.
+    mutating func addOrigin(_ origin: Origin) {
+        addOption("IP", origin.ip)
+        addOption("AGENT", origin.agent)
+        if origin.place != "" { addOption("PLACE", origin.place) }
     }
 
     /// Adds the level and the methods of a login, unless they are `nil`.

@@ -126,6 +126,7 @@ extension Session {
     init(_ map: ReplyMap) throws(HoldfastError) {
         self.init(token: try map.parsed("id", SessionToken.init), state: try SessionState(map))
         if map.has("guest") { guest = Guest(rawValue: try map.text("guest")) }
+        deviceRecognition = try map.deviceRecognition()
         guard map.has("refresh-token") else { return }
         refreshToken = try map.parsed("refresh-token", RefreshToken.init)
         tokenExpiresAt = try map.time("id-expires-at")
@@ -147,7 +148,9 @@ extension Validation {
                     differences: map.has("mismatch")
                         ? Mismatch.parts(try map.text("mismatch")) : [],
                     methods: map.has("amr") ? try map.text("amr") : "",
-                    tokenExpiresAt: map.has("id-expires-at") ? try map.time("id-expires-at") : nil
+                    tokenExpiresAt: map.has("id-expires-at") ? try map.time("id-expires-at") : nil,
+                    placeAlert: map.has("places")
+                        ? ValidSession.PlaceAlert(rawValue: try map.text("places")) : nil
                 )
             )
         case "expired": self = .expired
@@ -207,7 +210,9 @@ extension SessionInfo {
             device: try map.text("device"),
             assurance: Int(clamping: try map.number("aal")),
             policy: try map.text("policy"),
-            methods: map.has("amr") ? try map.text("amr") : ""
+            methods: map.has("amr") ? try map.text("amr") : "",
+            lastIP: map.has("last-ip") ? try map.text("last-ip") : nil,
+            lastPlace: map.has("last-place") ? try map.text("last-place") : nil
         )
     }
 }

@@ -16,6 +16,9 @@ public struct Session: Equatable, Sendable {
     public var tokenExpiresAt: Timestamp?
     /// What has become of ``SessionOptions/guest``; `nil` without one.
     public var guest: Guest?
+    /// Whether the login's device is known; `nil` without ``SessionOptions/deviceID``, and after a
+    /// rotation or a refresh.
+    public var deviceRecognition: DeviceRecognition?
 
     /// The result for a guest's session. In every case its token has ended.
     public struct Guest: RawRepresentable, Hashable, Sendable {
@@ -89,6 +92,9 @@ public struct ValidSession: Hashable, Sendable {
     public var methods = ""
     /// When the token expires, if the session has a refresh token.
     public var tokenExpiresAt: Timestamp?
+    /// The change of place since the latest login; `nil` if there was none. Every holder of the
+    /// token gets it, until a rotation or a refresh with an assurance level or methods.
+    public var placeAlert: PlaceAlert?
 }
 
 extension ValidSession {
@@ -166,6 +172,12 @@ public struct SessionInfo: Hashable, Sendable {
     public var policy: String
     /// The methods of the latest login that named any; empty if none did.
     public var methods = ""
+    /// The address recorded with the latest place; empty if not given, and `nil` without
+    /// ``Policy/tracksPlaces``.
+    public var lastIP: String?
+    /// The label of the latest place; empty if it has none, and `nil` without
+    /// ``Policy/tracksPlaces``.
+    public var lastPlace: String?
 }
 
 /// The fields of a session to return.

@@ -14,9 +14,9 @@ extension Sessions {
     /// }
     /// ```
     ///
-    /// The server retains about 40,000 events per shard group. If a reader falls further behind,
-    /// ``EventPage/lostGroups`` reports the loss, and reading continues with the oldest retained
-    /// events.
+    /// The server retains about 40,000 events per shard group, for 30 days. If a reader falls
+    /// further behind, ``EventPage/lostGroups`` reports the loss, and reading continues with the
+    /// oldest retained events.
     ///
     /// - Parameters:
     ///   - cursor: The last page's cursor, or ``EventCursor/start`` or ``EventCursor/now``.
@@ -114,8 +114,14 @@ public struct SessionEvent: Hashable, Sendable {
         /// A login was refused, because the subject has reached its session limit.
         public static let limitReached = Kind(rawValue: "limit-reached")
         /// A token was presented after it became invalid; the reason gives the cause. If the reason
-        /// is `rotated`, the token may have been stolen.
+        /// is `rotated` or `refreshed`, the token may have been stolen.
         public static let usedAfterEnd = Kind(rawValue: "used-after-end")
+        /// The session was used from a new place. The reason is the place's label, if it has one.
+        public static let moved = Kind(rawValue: "moved")
+        /// The session was used from two places in turn. The reason is as for ``moved``.
+        public static let twoPlaces = Kind(rawValue: "two-places")
+        /// A login came from a new device. The reason is its ``SessionOptions/device``.
+        public static let newDevice = Kind(rawValue: "new-device")
 
         /// The raw value.
         public var description: String { rawValue }
@@ -129,7 +135,7 @@ public struct SessionEvent: Hashable, Sendable {
     public var at: Timestamp
     /// The session's handle.
     public var handle: SessionHandle
-    /// The session's subject; empty if it is no longer known.
+    /// The session's subject; empty if it is no longer known, or was erased.
     public var subject: String
     /// The reason for the event; empty if not given.
     public var reason: String

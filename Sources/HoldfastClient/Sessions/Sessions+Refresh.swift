@@ -92,8 +92,7 @@ extension Sessions {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Session.Refresh {
         var arguments = Arguments("SESSION", "REFRESH", token.rawValue)
-        arguments.addOption("IP", origin.ip)
-        arguments.addOption("AGENT", origin.agent)
+        arguments.addOrigin(origin)
         try arguments.addLogin(assurance, methods)
         if let proof {
             arguments.addOption("PROOF", Base64URL.encode(proof.publicKey))

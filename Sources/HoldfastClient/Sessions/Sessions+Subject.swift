@@ -1,5 +1,5 @@
-// Calls on the sessions of one subject: pages of its list, the end of one of its devices, and
-// fields in all of them.
+// Calls on the sessions of one subject: pages of its list, the end of one of its devices, fields
+// in all of them, its history, and its erasure.
 
 import HoldfastWire
 
@@ -73,6 +73,52 @@ extension Sessions {
             deadline,
             of: try validatedSubject(subject)
         )
+    }
+
+    /// Returns the events of a subject that the cluster still keeps. Needs cluster level 4.
+    ///
+    /// - Parameters:
+    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
+    ///   - count: The maximum number of events, 1 to 1,000.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The events, newest first.
+    /// - Throws: ``HoldfastError``.
+    public func history(
+        of subject: String,
+        count: Int = 100,
+        deadline: Duration? = nil
+    ) async throws(HoldfastError) -> [SessionEvent] {
+        guard 1...1_000 ~= count else { throw .invalid("the count must be 1 to 1,000") }
+        var arguments = Arguments("SESSION", "HISTORY", try validatedSubject(subject))
+        arguments.addOption("COUNT", String(count))
+        let reply = try await send(arguments, HashSlot.of(Array(subject.utf8)), .read, deadline)
+        let items = try ReplyMap(reply, "SESSION HISTORY").items("events")
+        return try items.map { item throws(HoldfastError) in try SessionEvent(item) }
+    }
+
+    /// Permanently ends a subject's sessions, deletes its known devices, and erases its name,
+    /// addresses and labels from its events. Needs cluster level 4.
+    ///
+    /// One administrative event still names the subject. Backups and audit trails are not changed.
+    ///
+    /// - Parameters:
+    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
+    ///   - actor: Who erases it; at most 256 bytes.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The number of sessions that the final attempt ended.
+    /// - Throws: ``HoldfastError``, as ``revokeAll(of:except:reason:by:deadline:)`` does.
+    @discardableResult
+    public func forget(
+        _ subject: String,
+        by actor: String? = nil,
+        deadline: Duration? = nil
+    ) async throws(HoldfastError) -> Int {
+        var arguments = Arguments("SESSION", "FORGET", try validatedSubject(subject))
+        arguments.addOption("BY", actor)
+        let slot = HashSlot.of(Array(subject.utf8))
+        let reply = try await send(arguments, slot, .idempotent, deadline)
+        guard case .integer(let count) = reply else { throw .malformedReply("SESSION FORGET") }
+        return Int(clamping: count)
     }
 
     /// Sets fields in all live sessions of a subject at once, and keeps their other fields.

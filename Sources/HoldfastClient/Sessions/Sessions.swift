@@ -58,9 +58,10 @@ public struct Sessions: Sendable {
         var arguments = Arguments("SESSION", "CREATE", subject, "ID", token.rawValue)
         arguments.list += try options.arguments()
         let reply = try await send(arguments, token.id.handle.slot, .idempotent, deadline)
-        let state = try SessionState(try ReplyMap(reply, "SESSION CREATE"))
+        let map = try ReplyMap(reply, "SESSION CREATE")
+        let state = try SessionState(map)
         guard state.handle == token.handle else { throw .malformedReply("SESSION CREATE: handle") }
-        return Session(token: token, state: state)
+        return Session(token: token, state: state, deviceRecognition: try map.deviceRecognition())
     }
 
     /// Checks whether a token is valid.
@@ -104,8 +105,7 @@ public struct Sessions: Sendable {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> (validation: Validation, canRefresh: Bool) {
         var arguments = Arguments("SESSION", "VALIDATE", token.rawValue)
-        arguments.addOption("IP", origin.ip)
-        arguments.addOption("AGENT", origin.agent)
+        arguments.addOrigin(origin)
         if !touch { arguments.add("NOTOUCH") }
         switch fields {
         case .none: break

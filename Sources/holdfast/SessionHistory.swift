@@ -1,0 +1,51 @@
+// Implements `holdfast session history` and `forget`, which show and erase a subject's past.
+
+import ArgumentParser
+import HoldfastClient
+
+struct SessionHistory: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "history",
+        abstract: "Prints the events of a subject that the cluster still keeps, newest first."
+    )
+
+    @OptionGroup var options: SessionOptionsGroup
+
+    @Argument(help: "The subject.")
+    var subject: String
+
+    @Option(help: "Maximum number of events, 1 to 1000.")
+    var count = 100
+
+    func run() async throws {
+        try await options.run { client in
+            options.show(try await client.sessions.history(of: subject, count: count).map(\.report))
+        }
+    }
+}
+
+struct SessionForget: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "forget",
+        abstract: "Permanently ends a subject's sessions, and erases its devices and history.",
+        discussion: """
+            One administrative event, 'forgotten', still names the subject. Backups and audit \
+            trails are not changed. It is safe to repeat.
+            """
+    )
+
+    @OptionGroup var options: SessionOptionsGroup
+
+    @Argument(help: "The subject.")
+    var subject: String
+
+    @Option(help: "The person or program that erases it.")
+    var by: String?
+
+    func run() async throws {
+        try await options.run { client in
+            let count = try await client.sessions.forget(subject, by: by)
+            options.show(Report([("ended", .number(Int64(count)))]))
+        }
+    }
+}
