@@ -311,12 +311,10 @@ enum Limits {
 
     // MARK: Dashboard
 
-    /// The events that the dashboard shows in each of its two lists.
-    static let recentEventsKept = 50
-    /// Maximum events that a reactor decodes for the dashboard at once: less than a turn's work.
-    static let recentEventsPerRead = 500
-    /// How long one request of the dashboard reads events. The next request continues.
-    static let recentEventsTime = Duration.milliseconds(400)
+    /// The pause after each reading of the dashboard's events. It limits the work for many viewers.
+    static let recentEventsPause = Duration.milliseconds(400)
+    /// After this time a reading asks no more groups. A page may wait for two, and gives up at 5 s.
+    static let recentEventsTime = Duration.milliseconds(1_300)
 
     // MARK: Log output
 

@@ -27,15 +27,50 @@ struct DashboardTests {
         return try String(contentsOfFile: output, encoding: .utf8)
     }
 
+    /// Creates a session, and uses it from two places until the dashboard's events name them.
+    private static func steal(from subject: String, at place: String, _ cluster: TestCluster)
+        async throws
+    {
+        var login = SessionOptions()
+        login.agent = "<script>document.title='owned'</script>"
+        login.policy = "web"
+        try await cluster.withClient { [login] client in
+            let id = try await client.sessions.create(for: subject, login).token.rawValue
+            try await cluster.wait {
+                for place in ["DE", place, "DE", place] {
+                    let holder = try RawClient(port: cluster.port(of: "n1"))
+                    holder.send(command: ["SESSION", "VALIDATE", id, "PLACE", place])
+                    _ = holder.line()
+                }
+                let events = try HttpTests.events(cluster)
+                return events.contains("two-places") && events.contains(place)
+            }
+        }
+    }
+
+    private static func expectErasure(_ cluster: TestCluster, _ client: HoldfastClient) async throws
+    {
+        try await steal(from: "ann", at: "Atlantis", cluster)
+        _ = try await client.sessions.forget("ann")
+        let events = try HttpTests.events(cluster)
+        #expect(events.contains(#""suspicious":[]"#) && !events.contains("Atlantis"), "\(events)")
+        var metrics = ""
+        try await cluster.wait(or: metrics) {
+            metrics = try HttpTests.get("/metrics", cluster).text
+            return ["moved": 1, "two-places": 1, "new-device": 0, "forgotten": 1].allSatisfy {
+                metrics.contains("holdfast_session_events_total{event=\"\($0)\"} \($1)\n")
+            }
+        }
+    }
+
     @Test("shows the cluster, the text of users as text, and no false zero without a majority")
     func cluster() async throws {
         try await TestCluster.withClient { cluster, client in
             let subject = "<img src=x onerror=document.title='owned'>"
-            var login = SessionOptions()
-            login.agent = "<script>document.title='owned'</script>"
-            _ = try await client.sessions.create(for: subject, login)
-            let policy = ["policy", "set", "web", "--idle", "840", "--config"]
+            let policy = ["policy", "set", "web", "--idle", "840", "--places", "--config"]
             try #require(try cluster.holdfast(policy + [cluster.configurationPath]).code == 0)
+            try await Self.expectErasure(cluster, client)
+            try await Self.steal(from: subject, at: "<img src=y>", cluster)
             let options = ["--role", "operator", "--json", "--config", cluster.configurationPath]
             let added = try cluster.holdfast(["users", "add", "ops"] + options)
             let answer = try JSONDecoder()
@@ -54,6 +89,10 @@ struct DashboardTests {
             for name in cluster.names { #expect(page.contains("<td>\(name)</td>")) }
             #expect(page.contains("1 session of &lt;img src=x"), "\(page)")
             #expect(page.contains("&lt;script&gt;document"))
+            for part in ["Two places", "History</button>", "History of &lt;img", "two-places<"] {
+                #expect(page.contains(">\(part)"), "\(part)")
+            }
+            #expect(page.contains(#""Last place"><div>&lt;img src=y"#), "\(page)")
             #expect(page.contains("<title>Holdfast</title>"))
             #expect(!page.contains("<img") && !page.contains("<script>"))
             #expect(page.contains("<b>1</b><span>sessions"))
@@ -64,6 +103,7 @@ struct DashboardTests {
                 return page.contains(">Not serving: no majority") && page.contains("search failed")
             }
             #expect(page.contains("<b>unknown</b><span>sessions"), "\(page)")
+            #expect(page.contains(">May be outdated") && page.contains(">Two places"), "\(page)")
             #expect(page.contains("A search changes no session") && !page.contains("0 sessions"))
         }
     }

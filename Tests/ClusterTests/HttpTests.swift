@@ -34,6 +34,12 @@ struct HttpTests {
         return try send(lines.map { $0 + "\r\n" }.joined() + "\r\n", to: "n1", cluster)
     }
 
+    /// Returns the dashboard's events. Without users, a node shows them only under its own address.
+    static func events(at name: String = "n1", _ cluster: TestCluster) throws -> String {
+        let headers = "Host: 127.0.0.1\r\nConnection: close\r\n\r\n"
+        return try send("GET /dashboard/events HTTP/1.1\r\n" + headers, to: name, cluster).text
+    }
+
     /// Sends a request as the dashboard does.
     private static func post(_ path: String, _ body: String, _ cluster: TestCluster) throws -> Reply
     {
@@ -102,13 +108,11 @@ struct HttpTests {
                 #expect(try Self.get(path, cluster, headers: [wrong]).status == 401)
             }
             #expect(try Self.get("/livez", cluster).status == 200)
-            let end = "POST /sessions/list HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
-            let mayEnd = try Self.send(
-                end + "X-Holdfast: dashboard\r\n\(monitor)\r\nContent-Length: 1\r\n\r\na",
-                to: "n1",
-                cluster
-            )
-            #expect(mayEnd.status == 403)
+            for path in ["/sessions/list", "/sessions/history"] {
+                let start = "POST \(path) HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
+                let rest = "X-Holdfast: dashboard\r\n\(monitor)\r\nContent-Length: 1\r\n\r\na"
+                #expect(try Self.send(start + rest, to: "n1", cluster).status == 403)
+            }
             #expect(try Self.get("/dashboard/events", cluster, headers: [monitor]).status == 403)
             let viewer = try Self.get("/dashboard/viewer", cluster, headers: [monitor])
             #expect(viewer.text.contains("\"isOperator\":false"))
@@ -131,7 +135,9 @@ struct HttpTests {
         try await TestCluster.with { cluster in
             let path = "/sessions/end-all"
             try await cluster.wait { try Self.post(path, "ann", cluster).status == 200 }
-            #expect(try Self.post(path, "", cluster).status == 400)
+            for path in [path, "/sessions/history"] {
+                #expect(try Self.post(path, "", cluster).status == 400)
+            }
             for name in ["n2", "n3"] { try cluster.crash(name) }
             let reply = try Self.post(path, "ann", cluster)
             #expect(reply.status == 503)

@@ -33,6 +33,7 @@ struct MonitoringTests {
         client.send(requests.map { $0 + "\r\n" }.joined())
         #expect(client.all().hasSuffix("+OK\r\n"))
         for path in ["/readyz", "/dashboard/policies"] { _ = try HttpTests.get(path, cluster) }
+        #expect(try HttpTests.events(cluster).contains("suspicious"))
         #expect(try await reads() - before == UInt64(keys.count + 1))
     }
 

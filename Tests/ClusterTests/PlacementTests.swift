@@ -3,6 +3,7 @@
 
 import ClusterStatus
 import Foundation
+import HoldfastClient
 import RaftCore
 import Testing
 
@@ -22,6 +23,15 @@ struct PlacementTests {
         return node?.problem == nil ? node?.groups.count { $0.last > 0 } : nil
     }
 
+    /// Waits until the events of the dashboard at n2 contain all `parts`.
+    private func waitForEvents(_ parts: [String], _ cluster: TestCluster) async throws {
+        var text = ""
+        try await cluster.wait(or: text) {
+            text = try HttpTests.events(at: "n2", cluster)
+            return parts.allSatisfy { text.contains($0) }
+        }
+    }
+
     @Test("any node serves every key, through a drain, a return, and a restore into more groups")
     func life() async throws {
         try await TestCluster.with(nodeCount: 4, groupCount: 4, settings: Self.settings) {
@@ -31,6 +41,16 @@ struct PlacementTests {
             #expect(drained.code == 0, "\(drained)")
             try await cluster.wait(or: "n2 keeps groups") { await held(by: "n2", cluster) == 1 }
             try cluster.expect(0..<60, at: "n2")
+            // One in each group.
+            let subjects = ["a", "b", "c", "d"]
+            try await cluster.withClient { client in
+                for subject in subjects { _ = try await client.sessions.create(for: subject) }
+            }
+            try await waitForEvents(subjects.map { #""subject":"\#($0)""# }, cluster)
+            for name in ["n1", "n3", "n4"] { try cluster.crash(name) }
+            try await waitForEvents([#""missingGroups":3"#, #""unconfirmedGroups":1"#], cluster)
+            for name in ["n1", "n3", "n4"] { try cluster.start(name) }
+            try await cluster.waitUntilReady()
 
             try cluster.crash("n2")
             let without = try rebalance(cluster, "--dry-run")

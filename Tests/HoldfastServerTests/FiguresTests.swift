@@ -1,7 +1,9 @@
-// Tests which requests a node counts, and which events it keeps for the dashboard.
+// Tests which requests a node counts, and how it collects events for the dashboard.
 
+import Commands
 import HoldfastWire
 import Keyspace
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOEmbedded
 import StateMachine
@@ -58,19 +60,38 @@ struct FiguresTests {
         #expect(try reply.futureResult.wait() == .status("PONG"))
     }
 
-    @Test("many logins displace neither a rare event nor newer logins of another group")
+    @Test("many logins do not displace newer ones of another group")
     func events() {
-        func event(_ kind: SessionEvent.Kind, at time: UInt64) -> SessionEvent {
-            let requester = Requester(user: [UInt8](), address: "".utf8, arguments: "".utf8)
-            var event = SessionEvent(kind, of: [], by: requester)
-            event.time = MachineTime(millisecondsSince1970: time)
-            return event
-        }
         var lists = EventLists()
-        lists.add([event(.policySet, at: 1), event(.revoked, at: 900)])
-        lists.add((2...500).map { event(.created, at: $0) })
-        #expect(lists.notable.map(\.kind) == [.policySet])
-        #expect(lists.routine.prefix(3).map(\.time.millisecondsSince1970) == [900, 500, 499])
-        #expect(lists.routine.count == HoldfastServer.Limits.recentEventsKept)
+        for times: [Int64] in [[900, 1], Array(451...500).reversed()] {
+            let rows = times.map { RESPValue.map([.init("at", .integer($0))]) }
+            lists.add(.map([.init("routine", .array(rows))]))
+        }
+        let times = lists.rows[.routine, default: []].compactMap { ReplyFields($0).number("at") }
+        #expect(times.starts(with: [900, 500, 499]))
+        #expect(times.count == 50)
+    }
+
+    @Test("many viewers share the readings of events, and none gets one from before its request")
+    func viewers() async {
+        let readings = NIOLockedValueBox(0)
+        let pause = Duration.milliseconds(50)
+        let events = Batched<Int>(pause: pause) {
+            readings.withLockedValue { count in
+                count += 1
+                return count
+            }
+        }
+        let start = ContinuousClock.now
+        await withTaskGroup(of: Void.self) { tasks in
+            for _ in 0..<200 {
+                tasks.addTask {
+                    let before = readings.withLockedValue { $0 }
+                    #expect(await events.value() > before)
+                }
+            }
+        }
+        let pauses = readings.withLockedValue { $0 } - 1
+        #expect(pause * pauses <= start.duration(to: .now))
     }
 }

@@ -148,6 +148,16 @@ groups:
         annotations:
           summary: "{{ $labels.job }} was shown {{ $value | humanize }} session ids that do not exist"
 
+      # Every node counts all events, but one that restarts counts old ones again, and one that is cut off counts none.
+      # If honest users alternate between networks, use coarser labels for places, or raise the threshold.
+      - alert: HoldfastSessionsInTwoPlaces
+        expr: >-
+          quantile by (job) (0.5, increase(holdfast_session_events_total{event="two-places"}[10m])
+          and on (job, instance) holdfast_uptime_seconds > 660) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "a session of {{ $labels.job }} is used from two places in turns, and may be stolen"
+
       - alert: HoldfastLogoutsForgotten
         expr: min by (job) (increase(holdfast_session_events_total{event="mark-evicted"}[5m])) > 0
         labels: {severity: warning}

@@ -74,6 +74,25 @@ tests:
           - {labels: '{job="holdfast-a"}', value: 1}
           - {labels: '{job="holdfast-b"}', value: 1}
 
+  - name: two places are reported although a node is cut off, and moves and restarts are not
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_session_events_total{event="two-places", job="holdfast", instance="n1"}', values: '4x5 0 4x23 5x20'}
+      - {series: 'holdfast_session_events_total{event="two-places", job="holdfast", instance="n2"}', values: '4x5 0 4x23 5x20'}
+      - {series: 'holdfast_session_events_total{event="two-places", job="holdfast", instance="n3"}', values: '4x50'}
+      - {series: 'holdfast_session_events_total{event="moved", job="holdfast", instance="n3"}', values: '0+9x50'}
+      - {series: 'holdfast_uptime_seconds{job="holdfast", instance="n1"}', values: '9000x5 0+60x45'}
+      - {series: 'holdfast_uptime_seconds{job="holdfast", instance="n2"}', values: '9000x5 0+60x45'}
+      - {series: 'holdfast_uptime_seconds{job="holdfast", instance="n3"}', values: '9000+60x50'}
+    alert_rule_test:
+      - {alertname: HoldfastSessionsInTwoPlaces, eval_time: 9m, exp_alerts: []}
+      - alertname: HoldfastSessionsInTwoPlaces
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {job: holdfast, severity: warning}
+            exp_annotations: {summary: "a session of holdfast is used from two places in turns, and may be stolen"}
+      - {alertname: HoldfastSessionsInTwoPlaces, eval_time: 45m, exp_alerts: []}
+
   - name: whatever else can go wrong
     interval: 1m
     input_series:

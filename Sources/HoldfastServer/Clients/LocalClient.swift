@@ -196,6 +196,8 @@ final class LocalCall: DispatchClient, TurnTaker {
     private func measure(_ reply: RESPValue) {
         // The health checks and the dashboard of this node read the policies.
         guard let request, request.access != .monitor else { return }
+        // No client has asked for a node's own commands, such as the dashboard's reads of events.
+        guard request.access != .node || caller != nil else { return }
         reactor.statistics.record(request, reply, of: dispatcher.state, at: "?:0")
     }
 

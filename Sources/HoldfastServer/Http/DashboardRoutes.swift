@@ -25,7 +25,7 @@ struct DashboardRoutes {
             "/dashboard/viewer", "/dashboard/history", "/dashboard/policies", "/dashboard/events":
             if let refusal = request.refusal(unless: ["GET", "HEAD"]) { return refusal }
             return await serveMonitoring(request)
-        case "/sessions/list", "/sessions/end", "/sessions/end-all":
+        case "/sessions/list", "/sessions/history", "/sessions/end", "/sessions/end-all":
             if let refusal = request.refusal(unless: ["POST"]) { return refusal }
             return await manageSessions(request)
         default: return Self.notFound
@@ -58,7 +58,8 @@ struct DashboardRoutes {
         case "/": return Dashboard.page
         case "/dashboard/viewer": return json(node.viewerJSON(user))
         case "/dashboard/history": return json(await node.historyJSON())
-        case "/dashboard/events": return json(await observed.events.json())
+        case "/dashboard/events":
+            return HttpReply(await observed.events.value(), type: "application/json")
         case "/dashboard/policies":
             return await run(["HOLDFAST", "POLICY", "LIST"], at: observed, isWrite: false)
         default: return Self.notFound
@@ -71,7 +72,7 @@ struct DashboardRoutes {
 
     // MARK: Sessions
 
-    /// Lists or ends sessions for the dashboard. The body is a subject or a handle.
+    /// Lists or ends sessions, or returns their history. The body is a subject or a handle.
     private func manageSessions(_ request: HttpRequest) async -> HttpReply {
         // Prevents cross-site request forgery: no page of another origin can send this header.
         guard request.headers["X-Holdfast"].first?.elementsEqual("dashboard".utf8) == true else {
@@ -91,12 +92,15 @@ struct DashboardRoutes {
         let auditArguments = ["REASON", "ended by an operator", "BY", name]
         let arguments: [String]
         switch request.path {
-        case "/sessions/list": arguments = ["SESSION", "LIST", text]
+        case "/sessions/list":
+            return await run(["SESSION", "LIST", text], at: observed, isWrite: false)
+        case "/sessions/history":
+            return await run(["SESSION", "HISTORY", text], at: observed, isWrite: false)
         case "/sessions/end": arguments = ["SESSION", "REVOKE", text] + auditArguments
         case "/sessions/end-all": arguments = ["SESSION", "REVOKEALL", text] + auditArguments
         default: return Self.notFound
         }
-        return await run(arguments, at: observed, isWrite: request.path != "/sessions/list")
+        return await run(arguments, at: observed, isWrite: true)
     }
 
     /// Runs a command, and returns its reply as JSON.
@@ -122,7 +126,7 @@ struct DashboardRoutes {
 }
 
 extension JSON {
-    fileprivate init(_ value: RESPValue) {
+    init(_ value: RESPValue) {
         switch value {
         case .integer(let number): self = .integer(number)
         case .bulk(let bytes): self = .text(String(decoding: bytes, as: UTF8.self))

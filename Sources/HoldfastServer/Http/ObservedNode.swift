@@ -1,6 +1,7 @@
 // Provides a node's state for the HTTP port: its report, those of the other nodes, and whether it
 // serves clients.
 
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import RaftCore
@@ -8,7 +9,8 @@ import RaftCore
 final class ObservedNode: Sendable {
     let context: NodeContext
     let client: LocalClient
-    let events: RecentEvents
+    /// The newest events of the cluster, as JSON.
+    let events: Batched<String>
     /// The reports of all nodes.
     let cluster: Cached<ClusterStatus>
     /// Why this node could not serve clients now; `nil` if it could.
@@ -19,7 +21,9 @@ final class ObservedNode: Sendable {
     init(_ context: NodeContext, _ client: LocalClient) {
         self.context = context
         self.client = client
-        events = RecentEvents(client, groupCount: context.configuration.groupCount)
+        events = Batched(pause: Limits.recentEventsPause) {
+            await RecentEvents(node: context, client: client).read().json.encoded + "\n"
+        }
         let cluster = Cached {
             var known = KnownCluster(context.configuration, context.encryption)
             known.nodes = context.knownNodes
@@ -51,5 +55,40 @@ actor Cached<Value: Sendable> {
         let task = Task { await compute() }
         latest = (task, now)
         return await task.value
+    }
+}
+
+/// A value that is expensive to compute, and must not be cached. All callers that wait share the
+/// next computation, so none gets a value from before its call.
+actor Batched<Value: Sendable> {
+    private let pause: Duration
+    private let compute: @Sendable () async -> Value
+    private var waiting: [CheckedContinuation<Value, Never>] = []
+    private var isRunning = false
+
+    /// `pause` is the shortest time between two computations.
+    init(pause: Duration, _ compute: @escaping @Sendable () async -> Value) {
+        self.pause = pause
+        self.compute = compute
+    }
+
+    func value() async -> Value {
+        await withCheckedContinuation { caller in
+            waiting.append(caller)
+            guard !isRunning else { return }
+            isRunning = true
+            Task { await self.run() }
+        }
+    }
+
+    private func run() async {
+        while !waiting.isEmpty {
+            let callers = waiting
+            waiting = []
+            let value = await compute()
+            for caller in callers { caller.resume(returning: value) }
+            try? await Task.sleep(for: pause)
+        }
+        isRunning = false
     }
 }

@@ -1,116 +1,119 @@
-// Collects the newest events of the cluster for the dashboard, from this node's own replicas. So
-// they are available without a majority, when an operator most wants to know what was changed.
+// Collects the newest events of the cluster for the dashboard, from the leaders of the groups. If a
+// leader does not answer, this node's replica is read: without a majority, an operator most wants
+// to know what was changed.
 //
-// An event log can only be read forward. This reader keeps a position in each group, and catches up
-// when the dashboard asks, in slices that leave the reactors time for clients.
+// It must never keep an event between requests: the event would outlive FORGET and the age limit.
 
 import Bytes
+import ClusterStatus
 import Commands
-import Keyspace
+import HoldfastWire
 import NIOCore
 import NIOPosix
+import RaftCore
 import Replica
+import Routing
 import StateMachine
 
-/// The newest events of all groups, newest first, in two lists: logins and logouts are so frequent
-/// that they would displace all others.
+/// The newest events of several groups, newest first.
 struct EventLists: Sendable {
-    /// Administrative changes, refused attempts, and misuse of sessions.
-    private(set) var notable: [SessionEvent] = []
-    /// The ordinary life of sessions.
-    private(set) var routine: [SessionEvent] = []
+    private(set) var rows: [EventList: [RESPValue]] = [:]
+    /// The groups whose events are lacking.
+    var missingCount = 0
+    /// The groups whose events are from this node's replica, which may be behind.
+    var unconfirmedCount = 0
 
-    /// Adds the next events of one group, oldest first.
-    mutating func add(_ events: [SessionEvent]) {
-        Self.merge(events.filter { !$0.isRoutine }, into: &notable)
-        Self.merge(events.filter(\.isRoutine), into: &routine)
+    /// Adds a reply of `HOLDFAST RECENT`.
+    mutating func add(_ reply: RESPValue) {
+        for list in EventList.allCases {
+            if case .array(let more) = ReplyFields(reply)[list.rawValue] { add(more, to: list) }
+        }
     }
 
-    private static func merge(_ events: [SessionEvent], into list: inout [SessionEvent]) {
-        // The sort is stable: of two events with the same time, the later one stays in front.
-        let all = Array(events.suffix(Limits.recentEventsKept).reversed()) + list
-        list = Array(all.sorted { $0.time > $1.time }.prefix(Limits.recentEventsKept))
+    mutating func merge(_ other: EventLists) {
+        for (list, more) in other.rows { add(more, to: list) }
+        missingCount += other.missingCount
+        unconfirmedCount += other.unconfirmedCount
+    }
+
+    private mutating func add(_ more: [RESPValue], to list: EventList) {
+        let all = rows[list, default: []] + more
+        let timed = all.map { (row: $0, time: ReplyFields($0).number("at") ?? 0) }
+        // The sort is stable: of a group's events with the same time, the later one stays in front.
+        let sorted = timed.sorted { $0.time > $1.time }.map(\.row)
+        rows[list] = list.trimmed(sorted) { ReplyFields($0).text("kind") }
+    }
+
+    var json: JSON {
+        var members: [(key: String, value: JSON)] = [
+            ("complete", .flag(missingCount == 0)), ("missingGroups", .number(missingCount)),
+            ("unconfirmedGroups", .number(unconfirmedCount)),
+        ]
+        for list in EventList.allCases {
+            members.append((list.rawValue, JSON(RESPValue.array(rows[list] ?? []))))
+        }
+        return .object(members)
     }
 }
 
-actor RecentEvents {
-    private let client: LocalClient
-    /// By group: the last event that was read; `nil` before the first.
-    private var positions: [EventID?]
-    private var lists = EventLists()
-    /// The group to read next. It is kept between requests, so that no busy group starves another.
-    private var nextGroup = 0
+struct RecentEvents: Sendable {
+    let node: NodeContext
+    let client: LocalClient
 
-    init(_ client: LocalClient, groupCount: Int) {
-        self.client = client
-        positions = Array(repeating: nil, count: groupCount)
-    }
-
-    /// Returns the lists, and whether they are complete: if time ran out, newer events are missing.
-    func json() async -> JSON {
-        let isComplete = await catchUp()
-        return [
-            "complete": .flag(isComplete), "notable": .list(lists.notable.map(\.json)),
-            "routine": .list(lists.routine.map(\.json)),
-        ]
-    }
-
-    private func catchUp() async -> Bool {
-        let deadline = ContinuousClock.now + Limits.recentEventsTime
-        var unfinished = Set(positions.indices)
-        while !unfinished.isEmpty, ContinuousClock.now < deadline {
-            let group = nextGroup
-            nextGroup = (group + 1) % positions.count
-            guard unfinished.contains(group) else { continue }
-            let position = positions[group]
-            guard let events = await read(group, after: position) else { return false }
-            // Another request may have read the same events meanwhile.
-            guard positions[group] == position else { continue }
-            lists.add(events)
-            positions[group] = events.last?.id ?? position
-            if events.count < Limits.recentEventsPerRead { unfinished.remove(group) }
+    /// Asks all leaders side by side, and each for one group at a time, so that the requests of
+    /// clients run in between.
+    func read() async -> EventLists {
+        let groups = node.board.snapshot()
+        return await withTaskGroup(of: EventLists.self) { tasks in
+            for numbers in Dictionary(grouping: groups.indices, by: { groups[$0].leader }).values {
+                tasks.addTask { await read(numbers, of: groups) }
+            }
+            var all = EventLists()
+            for await lists in tasks { all.merge(lists) }
+            return all
         }
-        return unfinished.isEmpty
     }
 
-    /// Returns the next events of a group; `nil` if its reactor does not answer in time.
-    private func read(_ group: Int, after position: EventID?) async -> [SessionEvent]? {
+    /// Reads the groups of one leader.
+    private func read(_ numbers: [Int], of groups: [GroupStatus]) async -> EventLists {
+        let deadline = ContinuousClock.now + Limits.recentEventsTime
+        var lists = EventLists()
+        lists.missingCount = numbers.count
+        var isLeaderSilent = false
+        for number in numbers where ContinuousClock.now < deadline {
+            let reply = isLeaderSilent ? nil : await askLeader(of: number)
+            isLeaderSilent = reply == nil
+            if let reply, reply.asError == nil {
+                lists.add(reply)
+            } else {
+                guard !groups[number].isAbsent, let own = await readReplica(of: number) else {
+                    continue
+                }
+                lists.add(own)
+                lists.unconfirmedCount += 1
+            }
+            lists.missingCount -= 1
+        }
+        return lists
+    }
+
+    private func askLeader(of group: Int) async -> RESPValue? {
+        let slot = node.board.directory.slots(ofGroup: group).lowerBound
+        return try? await client.send(
+            ["HOLDFAST", "RECENT", "\(slot)"],
+            within: Limits.probeTimeout
+        )
+    }
+
+    /// Returns `nil` if the group's reactor does not answer in time.
+    private func readReplica(of group: Int) async -> RESPValue? {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let result = loop.makePromise(of: [SessionEvent]?.self)
+        let result = loop.makePromise(of: RESPValue?.self)
         let timeout = loop.scheduleTask(in: TimeAmount(Limits.probeTimeout)) { result.succeed(nil) }
         defer { timeout.cancel() }
         client.withGroup(group) { local in
-            local.replica.withMachine { machine in
-                let limit = Limits.recentEventsPerRead
-                var events = machine.events(
-                    after: position,
-                    limit: limit,
-                    includesAdminEvents: true
-                )
-                // The log has dropped the position: continue at its oldest event.
-                if events == nil {
-                    events = machine.events(after: nil, limit: limit, includesAdminEvents: true)
-                }
-                result.succeed(events)
-            }
+            local.replica.withMachine { result.succeed(EventList.all(in: $0)) }
         }
         return try? await result.futureResult.get()
-    }
-}
-
-extension SessionEvent {
-    fileprivate var isRoutine: Bool {
-        [.created, .renewed, .rotated, .expired, .revoked].contains(kind)
-    }
-
-    fileprivate var json: JSON {
-        func text(_ bytes: ArraySlice<UInt8>) -> JSON {
-            .text(String(decoding: bytes, as: UTF8.self))
-        }
-        return [
-            "kind": .text(kind.wireName), "at": .number(time.millisecondsSince1970),
-            "subject": text(subject), "reason": text(reason), "by": text(actor), "ip": text(ip),
-            "count": .number(count),
-        ]
     }
 }

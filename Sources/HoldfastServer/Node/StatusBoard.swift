@@ -46,6 +46,7 @@ struct GroupStatus: Sendable {
 
     static let eventKinds = [
         "created", "revoked", "evicted", "expired", "rotated", "revival-prevented", "mark-evicted",
+        "moved", "two-places", "new-device", "forgotten",
     ]
 
     var roleText: String { isAbsent ? "absent" : "\(role)" }
@@ -65,6 +66,7 @@ extension StateMachine {
         return [
             all.created, all.revoked, all.evicted, all.sessionsExpired, all.rotated,
             keys.preventedCount, keys.evictedCount,
+            signals.moved, signals.twoPlaces, signals.newDevices, signals.forgotten,
         ]
     }
 }
@@ -153,6 +155,10 @@ final class StatusBoard: Sendable {
         }
         let terms = Dictionary(leads.map { ($0.group, $0.term) }, uniquingKeysWith: max)
         return places.withLockedValue { $0.hint(peer, leads: terms) }
+    }
+
+    var lowestLevel: ClusterLevel {
+        groups.withLockedValue { all in all.indices.reduce(.latest) { min($0, all[$1].level) } }
     }
 
     /// Bytes that the sessions and values of all groups use.

@@ -2,7 +2,7 @@
 // nodes. A figure that is not known is shown as unknown, never as 0 or as its last value.
 
 const interval = 2000;
-/** The milliseconds between updates of policies and events. */
+/** The milliseconds between updates of policies, events and sessions. */
 const listInterval = 10000;
 /** After this time without a report, the page asks the nodes for what it has missed. */
 const gapMax = 15000;
@@ -54,6 +54,8 @@ function showNoContact(error) {
   showVerdict("unknown", `Unknown: no report from ${name}`, reasons);
   document.body.classList.add("stale");
   if (!latest) return;
+  dropPersonalData(error.message);
+  listsUpdatedAt = 0;
   byId("others").hidden = viewer.others.length === 0;
   setText("source", `Holdfast; the last report is from ${clock(latest.at)}`);
   showTiles({ nodes: [], sessions: null }, []);
@@ -219,12 +221,15 @@ async function update() {
   }
   latest = { cluster, at };
   show(latest);
-  const isDue = at - listsUpdatedAt >= listInterval || events?.complete === false;
+  const isDue = at - listsUpdatedAt >= listInterval;
+  if (!isDue) return;
   // A page that nobody sees need not make the node read events.
-  if (!isDue || (document.hidden && listsUpdatedAt > 0)) return;
+  if (document.hidden && listsUpdatedAt > 0) return dropPersonalData("the page was hidden");
   listsUpdatedAt = at;
   refreshPolicies();
-  if (viewer.isOperator) refreshEvents(cluster);
+  if (!viewer.isOperator) return;
+  refreshEvents();
+  refreshSubject();
 }
 
 async function refresh() {

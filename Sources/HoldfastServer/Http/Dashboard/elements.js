@@ -11,6 +11,12 @@ function element(tag, text, attributes = {}) {
   return created;
 }
 
+function button(text, action, attributes = {}) {
+  const created = element("button", text, { type: "button", ...attributes });
+  created.addEventListener("click", () => action(created));
+  return created;
+}
+
 /** Changes a text only if it differs: screen readers announce each change of a status. */
 function setText(id, text) {
   if (byId(id).textContent !== text) byId(id).textContent = text;
@@ -41,11 +47,8 @@ class PagedTable {
   constructor(id, heads, row) {
     Object.assign(this, { id, heads, row, items: [], page: 0 });
     this.position = element("span");
-    this.buttons = [["Previous", -1], ["Next", 1]].map(([text, step]) => {
-      const button = element("button", text, { type: "button" });
-      button.addEventListener("click", () => this.show(this.items, this.page + step));
-      return button;
-    });
+    this.buttons = [["Previous", -1], ["Next", 1]].map(([text, step]) =>
+      button(text, () => this.show(this.items, this.page + step)));
     byId(`${id}-pages`).append(this.buttons[0], this.position, this.buttons[1]);
     this.show([]);
   }
@@ -57,11 +60,23 @@ class PagedTable {
     this.page = Math.max(0, Math.min(page, last));
     const start = this.page * size;
     const shown = items.slice(start, start + size);
-    table(this.id, this.heads, shown.map(this.row));
+    // New rows would lose the focus and the selection.
+    const drawn = JSON.stringify(shown);
+    if (drawn !== this.drawn) table(this.id, this.heads, shown.map(this.row));
+    this.drawn = drawn;
     this.position.textContent = `${start + 1}–${start + shown.length} of ${items.length}`;
     this.buttons[0].disabled = this.page === 0;
     this.buttons[1].disabled = this.page === last;
     byId(`${this.id}-pages`).hidden = last === 0;
+  }
+
+  /** Shows a newer list. While somebody reads older pages, new items wait, so that they move no row.
+   * An item that is gone or changed always goes: its subject may have been forgotten. */
+  update(items) {
+    if (this.page === 0) return this.show(items);
+    const known = new Set(this.items.map((item) => JSON.stringify(item)));
+    const kept = items.filter((item) => known.has(JSON.stringify(item)));
+    this.show(kept.length > 0 ? kept : items);
   }
 }
 

@@ -1,4 +1,6 @@
-// Shows the lists of the page: the sessions of a subject, recent events, and policies.
+// Shows the lists of the page: suspicious sessions, the sessions and the history of a subject,
+// recent events, and policies. A list about people is emptied if it cannot be updated: they may have
+// been forgotten.
 
 // --- Sessions ---
 
@@ -6,83 +8,122 @@
 let listedSubject = null;
 /** Counts the searches: a late answer to an earlier one must not be shown. */
 let searches = 0;
+/** Whether the latest search has not been answered yet. */
+let isSearching = false;
+/** The number of sessions in the message above the list; `null` if it has none. */
+let listedCount = null;
 
-const sessionHeads = ["Logged in", "Last used", "Address", "Agent", "Device", "Policy", ""];
-const sessionTable = new PagedTable("sessions", sessionHeads, (session) => {
-  const button = element("button", "End", { class: "danger", type: "button" });
-  button.addEventListener("click", () => endSessions(button, "sessions/end", session.handle));
-  return [
-    moment(session["logged-in-at"]), moment(session["last-used-at"]), session.ip, session.agent,
-    session.device, session.policy, button,
-  ];
-});
-
-function showOutcome(text, isFailure = false) {
-  byId("found").className = isFailure ? "bad" : "";
-  byId("found").textContent = text;
+/** Puts a smaller line below a text. */
+function withDetail(text, detail) {
+  const cell = element("div", text);
+  if (detail) cell.append(element("small", detail));
+  return cell;
 }
 
-/** Lists the sessions of `subject`. `done` describes the change that precedes this search. */
-async function find(subject, done = "") {
+/** Shows enough of a handle to tell a subject's sessions apart. */
+const shortHandle = (handle) => (handle ? element("code", `…${handle.slice(-6)}`, { title: handle }) : "");
+
+/** Asks first: an update may have moved the row just before the click. */
+const endButton = (id, subject, handle) => button("End", (pressed) => {
+  const question = `End the session ${shortHandle(handle).textContent} of ${subject}?`;
+  if (confirm(question)) endSessions(pressed, id, subject, handle);
+}, { class: "danger" });
+
+const sessionHeads = ["Logged in", "Last used", "Login from", "Last place", "Agent", "Device", "Policy", "Session", ""];
+const sessionTable = new PagedTable("sessions", sessionHeads, (session) => [
+  moment(session["logged-in-at"]), moment(session["last-used-at"]), session.ip,
+  session["last-place"] ? withDetail(session["last-place"], session["last-ip"]) : session["last-ip"],
+  session.agent, session.device, session.policy, shortHandle(session.handle),
+  endButton("found", listedSubject, session.handle),
+]);
+
+const historyHeads = ["Time", "Event", "Session", "Details", "By", "Address"];
+const historyTable = new PagedTable("history", historyHeads, (event) => [
+  moment(event.at), event.kind, shortHandle(event.handle), event.reason, event.by, event.ip,
+]);
+
+function showOutcome(text, isFailure = false, id = "found") {
+  byId(id).className = isFailure ? "bad" : "";
+  setText(id, text);
+}
+
+function clearSubject() {
+  listedCount = null;
+  sessionTable.show([]);
+  historyTable.show([]);
+  byId("end-all").hidden = byId("past").hidden = true;
+}
+
+function find(subject) {
+  // No sessions of the previous subject may be left that could be ended.
+  clearSubject();
+  listedSubject = byId("subject").value = subject;
+  // Puts the subject into the page's address, so that the page can be shared.
+  history.replaceState(null, "", `#${encodeURIComponent(subject)}`);
+  showOutcome("Searching …");
+  return loadSubject();
+}
+
+function refreshSubject() {
+  if (listedSubject !== null && !isSearching) loadSubject();
+}
+
+/** Updates the sessions and the history. `done` describes the change that precedes this search. */
+async function loadSubject(done = "") {
   searches += 1;
-  const search = searches;
-  const page = done ? sessionTable.page : 0;
-  // No sessions of the previous subject may be left that could be ended. After a change the list
-  // stays, so that the page does not jump.
-  const clear = () => {
-    sessionTable.show([]);
-    byId("end-all").hidden = true;
-  };
-  if (!done) clear();
-  listedSubject = subject;
-  showOutcome(`${done}Searching …`);
-  try {
-    const found = await ask("sessions/list", subject);
-    if (search !== searches) return;
-    found.sort((a, b) => b["logged-in-at"] - a["logged-in-at"]);
-    sessionTable.show(found, page);
-    showOutcome(`${done}${counted(found.length, "session")} of ${subject}`);
-    byId("end-all").textContent = `End all ${found.length}`;
-    byId("end-all").hidden = found.length < 2;
-  } catch (error) {
-    if (search !== searches) return;
-    clear();
+  isSearching = true;
+  const [subject, search] = [listedSubject, searches];
+  const [list, past] = await Promise.allSettled([ask("sessions/list", subject), ask("sessions/history", subject)]);
+  if (search !== searches) return;
+  isSearching = false;
+  if (list.reason) {
+    clearSubject();
+    // A refused search is not repeated.
+    if (list.reason.status < 500) listedSubject = null;
     const effect = done ? "" : " A search changes no session.";
-    showOutcome(`${done}The search failed: ${error.message}.${effect}`, true);
+    return showOutcome(`${done}The search failed: ${list.reason.message}.${effect}`, true);
   }
+  const found = list.value.sort((a, b) => b["logged-in-at"] - a["logged-in-at"]);
+  sessionTable.show(found);
+  // The outcome of a button stays until the list changes.
+  if (done || found.length !== listedCount) showOutcome(`${done}${counted(found.length, "session")} of ${subject}`);
+  listedCount = found.length;
+  byId("end-all").textContent = `End all ${found.length}`;
+  byId("end-all").hidden = found.length < 2;
+  historyTable.update(past.value?.events ?? []);
+  setText("history-title", `History of ${subject}`);
+  const note = historyTable.items.length === 0 ? noEvents : "";
+  setText("history-note", past.reason ? `Unknown: ${past.reason.message}.` : note);
+  byId("past").hidden = false;
 }
 
-async function endSessions(button, path, target) {
-  const [subject, search] = [listedSubject, searches];
-  button.disabled = true;
+/** Ends a session, or without a `handle` all of `subject`. The element `id` gets the outcome. */
+async function endSessions(pressed, id, subject, handle) {
+  pressed.disabled = true;
   try {
-    const count = await ask(path, target);
+    const count = await (handle ? ask("sessions/end", handle) : ask("sessions/end-all", subject));
     const done = count === 0 ? "Nothing was left to end. " : `Ended ${counted(count, "session")}. `;
-    if (subject === listedSubject) await find(subject, done);
+    if (id !== "found") showOutcome(done, false, id);
+    await Promise.all([refreshEvents(), subject === listedSubject && loadSubject(done)]);
   } catch (error) {
     const isRefused = error.status < 500 || error.message.includes("nothing was done");
     const advice = "Find the subject again to see what is left.";
     showOutcome(isRefused
       ? `No session of ${subject} was ended: ${error.message}.`
-      : `Ending sessions of ${subject} was not confirmed: ${error.message}. ${advice}`, true);
+      : `Ending sessions of ${subject} was not confirmed: ${error.message}. ${advice}`, true, id);
     // On a phone the message may be far above the button.
-    if (search === searches) byId("found").scrollIntoView({ block: "nearest" });
+    byId(id).scrollIntoView({ block: "nearest" });
   }
-  button.disabled = false;
+  pressed.disabled = false;
 }
 
 byId("end-all").addEventListener("click", ({ target }) => {
-  if (confirm(`End all sessions of ${listedSubject}?`)) {
-    endSessions(target, "sessions/end-all", listedSubject);
-  }
+  if (confirm(`End all sessions of ${listedSubject}?`)) endSessions(target, "found", listedSubject);
 });
 
 byId("find").addEventListener("submit", (event) => {
   event.preventDefault();
-  const subject = byId("subject").value;
-  // Puts the subject into the page's address, so that the page can be shared.
-  history.replaceState(null, "", `#${encodeURIComponent(subject)}`);
-  find(subject);
+  find(byId("subject").value);
 });
 
 function findSubjectOfAddress() {
@@ -95,37 +136,98 @@ function findSubjectOfAddress() {
   find(byId("subject").value);
 }
 
+// --- Suspicious sessions ---
+
+/** Returns the name of a suspicious event, and its explanation. */
+function sign({ kind, reason }) {
+  switch (kind) {
+    case "two-places": return ["Two places", reason ? `used in turns, last from ${reason}` : "used in turns"];
+    case "used-after-end": return ["Reused token", reason === "rotated" ? "an old id" : "an old refresh token"];
+    case "mismatch": return ["Mismatch", `differs in: ${reason}`];
+    case "ids-guessed": return ["Guessing", "ids that do not exist"];
+    default: return [kind, reason];
+  }
+}
+
+function suspiciousActions({ subject, session }) {
+  const actions = element("div", undefined, { class: "buttons" });
+  if (subject) {
+    actions.append(button("History", async () => {
+      await find(subject);
+      byId(byId("past").hidden ? "found" : "past").scrollIntoView({ block: "nearest" });
+      byId("history-title").focus();
+    }));
+  }
+  if (session) actions.append(endButton("ended", subject, session));
+  return actions;
+}
+
+const suspiciousHeads = ["Sign", "Subject", "Reported", "Address", "Session", ""];
+const suspiciousTable = new PagedTable("suspicious", suspiciousHeads, (event) => {
+  const [name, detail] = sign(event);
+  const title = withDetail(repeated(name, event.count), detail);
+  // A guess has no session, and the subject of its event is a node.
+  if (event.kind === "ids-guessed") return [title, "", moment(event.at), event.ip, "", ""];
+  return [
+    title, event.subject || "–", moment(event.at), event.ip, shortHandle(event.session) || "ended",
+    suspiciousActions(event),
+  ];
+});
+
 // --- Events ---
+
+const noEvents = "None among the events that the cluster keeps.";
+const repeated = (name, count) => (count > 1 ? `${name} × ${count}` : name);
 
 /** The latest reply, with one list for each kind of events. */
 let events = null;
 
 const eventHeads = ["Time", "Event", "Of", "Details", "By", "Address"];
 const eventTable = new PagedTable("events", eventHeads, (event) => [
-  moment(event.at), event.count > 1 ? `${event.kind} × ${event.count}` : event.kind, event.subject,
-  event.reason, event.by, event.ip,
+  moment(event.at), repeated(event.kind, event.count), event.subject, event.reason, event.by, event.ip,
 ]);
 
-byId("events-kind").addEventListener("change", ({ target }) =>
-  eventTable.show(events?.[target.value] ?? [], 0));
+byId("events-kind").addEventListener("change", () => {
+  eventTable.show([]);
+  if (events) showEvents();
+});
 
-/** Updates the events, which come from the copies of the node that serves the page. */
-async function refreshEvents(cluster) {
-  const members = cluster.nodes.filter((node) => node.member).length;
-  const isPartial = cluster.groups.some((group) => group.voters.length + group.learners.length < members);
+function showEvents() {
+  const { missingGroups: missing, unconfirmedGroups: unconfirmed } = events;
+  const doubt = [
+    missing && `Incomplete: the events of ${counted(missing, "shard group")} could not be read.`,
+    unconfirmed && `May be outdated: the events of ${counted(unconfirmed, "shard group")} are from this node's copy.`,
+  ].filter(Boolean).join(" ");
+  suspiciousTable.show(events.suspicious);
+  eventTable.update(events[byId("events-kind").value]);
+  for (const { id, items } of [suspiciousTable, eventTable]) {
+    const note = items.length === 0 ? noEvents : "";
+    byId(`${id}-note`).replaceChildren(doubt ? element("span", doubt, { class: "warning" }) : note);
+  }
+}
+
+function dropEvents(reason) {
+  events = null;
+  for (const list of [suspiciousTable, eventTable]) {
+    list.show([]);
+    setText(`${list.id}-note`, `Unknown: ${reason}.`);
+  }
+}
+
+async function refreshEvents() {
   try {
     events = await ask("dashboard/events");
-    const list = events[byId("events-kind").value];
-    // Rows must not move while somebody reads older pages.
-    if (eventTable.page === 0) eventTable.show(list);
-    let note = list.length === 0 ? "None among the events that the cluster keeps." : "";
-    if (isPartial) note = "Only those of this node's groups. 'holdfast session events' shows all.";
-    if (!events.complete) note = "The node is still reading the events; newer ones are missing.";
-    if (cluster.sessions === null) note = "The node may not have all events now.";
-    setText("events-note", note);
+    showEvents();
   } catch (error) {
-    setText("events-note", `Not up to date: ${error.message}.`);
+    dropEvents(error.message);
   }
+}
+
+function dropPersonalData(reason) {
+  if (!viewer.isOperator) return;
+  dropEvents(reason);
+  clearSubject();
+  if (listedSubject !== null) showOutcome(`Unknown: ${reason}.`);
 }
 
 // --- Policies ---
@@ -141,14 +243,14 @@ function binding(policy) {
 async function refreshPolicies() {
   try {
     const policies = await ask("dashboard/policies");
-    const heads = ["Name", "Idle timeout", "Lifetime", "Per subject", "New id after", "Bound to"];
+    const heads = ["Name", "Idle timeout", "Lifetime", "Per subject", "New id after", "Bound to", "Places"];
     table("policies", heads, policies.map((policy) => [
       policy.groups === policy.of
         ? policy.name
         : element("span", `${policy.name} (only in ${policy.groups} of ${policy.of} groups)`,
           { class: "warning" }),
       duration(policy.idle), duration(policy.ttl), policy.max ?? "–", duration(policy.rotate),
-      binding(policy),
+      binding(policy), policy.places ?? "–",
     ]));
     setText("policies-note", policies.length === 0 ? "None. 'holdfast policy set' adds one." : "");
   } catch (error) {
@@ -164,5 +266,5 @@ function showRole(isOperator) {
   byId("events-kind").hidden = !isOperator;
   byId("find-note").hidden = isOperator;
   if (isOperator) return findSubjectOfAddress();
-  for (const id of ["find-note", "events-note"]) setText(id, "Only for the role 'operator'.");
+  for (const id of ["suspicious-note", "find-note", "events-note"]) setText(id, "Only for the role 'operator'.");
 }
