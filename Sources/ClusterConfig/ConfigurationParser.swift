@@ -351,6 +351,12 @@ extension ClusterConfiguration {
             gateway.trustedProxies.append(range)
         }
         gateway.rotates = try section.isOn("rotate")
+        if let name = try section.text("place-header") {
+            guard isToken(name) else {
+                throw section.error("place-header", "must be a header's name, such as X-Place")
+            }
+            gateway.placeHeader = name.lowercased()
+        }
         try gateway.readPublicRoutes(&section)
         // `exp` is rounded down to whole seconds, and must not be in the past.
         gateway.introspectionCache = try section.duration(

@@ -52,6 +52,7 @@ extension ClusterConfiguration {
         set("gateway.public-url", gateway.publicURL)
         set("gateway.oauth", gateway.servesOAuth)
         set("gateway.bound-cookies", gateway.bindsCookies)
+        set("gateway.place-header", gateway.placeHeader)
         set("gateway.introspection-cache", gateway.introspectionCache)
         set("gateway.wait", gateway.wait)
         set("disk.low", space.low)

@@ -9,6 +9,8 @@ package struct Gateway: Hashable, Sendable {
     package var trustedProxies: [NetworkRange] = []
     /// Whether browsers get new ids by `Set-Cookie`; requires that the proxy forwards this header.
     package var rotates = false
+    /// The header with the label of the client's place, in lowercase.
+    package var placeHeader: String?
     /// The URL before `/auth/...`, as apps and browsers see it. The next two settings need it.
     package var publicURL: PublicURL?
     /// Whether the node serves `/auth/token` and `/auth/revoke`.

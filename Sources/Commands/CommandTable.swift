@@ -26,7 +26,7 @@ package enum CommandTable {
         ]
         + [
             create, validate, renew, rotate, refresh, revoke, list, fields, subjectFields, lock,
-            deviceKey, bind, alive, sessionEvents,
+            deviceKey, bind, alive, sessionEvents, traces,
         ]
         .joined()
 
@@ -49,7 +49,7 @@ package enum CommandTable {
         ]
         + [
             members, backup, policies, sessionKeys, upgrade, users, allEvents, guestSteps,
-            aliveSteps, genuine, pinned,
+            aliveSteps, genuine, recentEvents, pinned,
         ]
         .joined()
 

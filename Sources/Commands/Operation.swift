@@ -69,8 +69,8 @@ package indirect enum Action: Sendable {
     case readTransaction(Transaction)
     /// A program with scripts, and its identity if it was forwarded.
     case script(Program, Envelope?)
-    /// Any other read; with the subject, if it lists its sessions.
-    case read(@Sendable (StateMachine) -> RESPValue, subject: [UInt8]? = nil)
+    /// Any other read; with what it searches, if that can be much.
+    case read(@Sendable (StateMachine) -> RESPValue, over: Extent? = nil)
     /// A short read of sessions, which also gets the leader's clock.
     case readSessions(@Sendable (StateMachine, MachineTime) -> RESPValue)
     /// `reply` also gets the leader's clock.
@@ -78,12 +78,17 @@ package indirect enum Action: Sendable {
     /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
     case backup
 
+    package enum Extent: Sendable {
+        case sessions(of: [UInt8])
+        case events
+    }
+
     /// Whether this is a read whose reply is the same on every replica with the same entries.
     package var suitsFollower: Bool {
         switch self {
         case .readKeys(let call): call.suitsFollower
         case .readTransaction(let transaction): transaction.calls.allSatisfy(\.suitsFollower)
-        case .read(_, let subject): subject != nil
+        case .read(_, let extent): extent != nil
         case .readSessions, .validate: true
         case .write, .script, .backup: false
         }
@@ -106,7 +111,8 @@ extension Action {
         case .readKeys(let call): machine.keyspace.isLong(reading: call)
         case .readTransaction(let transaction):
             machine.keyspace.exceeds(Steps.readInTurn, transaction)
-        case .read(_, let subject?):
+        case .read(_, .events): machine.eventBytes > 16 * Limits.eventChunkBytes
+        case .read(_, .sessions(let subject)):
             machine.sessionCount(of: subject[...]) > RequestBounds.listedInTurnMax
         default: false
         }

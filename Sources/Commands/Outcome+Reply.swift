@@ -105,6 +105,16 @@ extension SessionEnd {
     var status: String { self == .expired ? "expired" : "revoked" }
 }
 
+extension LoginDevice.Status {
+    fileprivate var wireName: String {
+        switch self {
+        case .first: "first"
+        case .known: "known"
+        case .new: "new"
+        }
+    }
+}
+
 extension SessionInfo {
     /// A map that describes the session. It includes the id and the refresh token, if given.
     func reply(id: SessionID?, token: RefreshSecret? = nil) -> RESPValue {
@@ -122,6 +132,10 @@ extension SessionInfo {
                 .init("refresh-token", .bulk(token.ascii[...])),
                 .init("id-expires-at", .time(idExpiresAt)),
             ]
+        }
+        if let device {
+            pairs.append(.init("device-status", .text(device.status.wireName)))
+            pairs.append(.init("device-aal", .number(device.assurance)))
         }
         if let issuedAt {
             pairs.append(.init("issued-at", .time(issuedAt)))

@@ -71,8 +71,13 @@ struct InMemoryGroup {
         case .validate(let request, let reply):
             // As on a leader: apply the entry that the validation requires, such as a restart of
             // the idle timeout, then validate again for the reply.
-            switch machine.validate(request, now: now).followUp {
-            case .answer, .logTime: break
+            var followUp = machine.validate(request, now: now).followUp
+            if case .logVisit(let other) = followUp {
+                _ = machine.apply(.visit([Visit(request)]))
+                followUp = other
+            }
+            switch followUp {
+            case .answer, .logTime, .logVisit: break
             case .logTouch: _ = machine.apply(.touch([request.handle]))
             case .logFirstUse: _ = machine.apply(.firstUse([FirstUse(request)]))
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))

@@ -76,6 +76,13 @@ package struct RefreshSecret: Sendable {
     }
 }
 
+extension RefreshSecret {
+    /// Parses a token, also from a bound browser's refresh cookie: the token, `~` and a key.
+    package init?(parsingCookie text: some Collection<UInt8>) {
+        self.init(parsing: text.prefix(Self.byteCount + 1).prefix { $0 != UInt8(ascii: "~") })
+    }
+}
+
 extension RefreshSecret: Equatable {
     /// Compares two tokens in constant time.
     package static func == (left: RefreshSecret, right: RefreshSecret) -> Bool {

@@ -26,3 +26,8 @@ package enum RequestEncoder {
         }
     }
 }
+
+extension [[UInt8]] {
+    /// Returns texts as the arguments of a request.
+    package static func words(_ words: String...) -> Self { words.map { [UInt8]($0.utf8) } }
+}

@@ -18,7 +18,7 @@ package enum Limits {
     /// A cluster has at most 1,024 groups, so a full frame (about 100 KiB) has four per group.
     /// A sender that has more starts another frame.
     package static let heartbeatsMax = 4_096
-    /// Maximum counts of events in a lead of a notice. This release sends seven.
+    /// Maximum counts of events in a lead of a notice. This release sends eleven.
     package static let eventKindsMax = 16
     /// Maximum memory that a receiver reserves ahead for the rest of an incomplete frame. The
     /// announced length may be damaged or forged, so it must not cause a large allocation.

@@ -246,7 +246,7 @@ struct ProposalQueue: Sendable {
         return (payload[...], token)
     }
 
-    /// Encodes as many follow-ups as fit: one command each for touches, first uses and misuses. A
+    /// Encodes as many follow-ups as fit: one command for each kind of them. A
     /// `logTime` follow-up needs only the entry's timestamp. Returns the number of commands.
     private mutating func encodeFollowUps(
         into commands: inout ByteWriter,
@@ -256,10 +256,16 @@ struct ProposalQueue: Sendable {
         var handles: [SessionHandle] = []
         var misuses: [Misuse] = []
         var firstUses: [FirstUse] = []
+        var visits: [Visit] = []
         let taken = followUps.prefix(Limits.followUpsPerEntryMax)
         for next in taken {
-            switch next.followUp {
-            case .answer: preconditionFailure("only validations that need the log are queued")
+            var followUp = next.followUp
+            if case .logVisit(let other) = followUp {
+                visits.append(Visit(next.proof))
+                followUp = other
+            }
+            switch followUp {
+            case .answer, .logVisit: break
             case .logTime:
                 waiters.validationsToRestart.append((next.proof, next.token))
                 continue
@@ -272,7 +278,8 @@ struct ProposalQueue: Sendable {
         followUps.removeFirst(taken.count)
         if !misuses.isEmpty { Command.misuse(misuses).encode(into: &commands) }
         if !firstUses.isEmpty { Command.firstUse(firstUses).encode(into: &commands) }
-        let count = (misuses.isEmpty ? 0 : 1) + (firstUses.isEmpty ? 0 : 1)
+        if !visits.isEmpty { Command.visit(visits).encode(into: &commands) }
+        let count = misuses.count.signum() + firstUses.count.signum() + visits.count.signum()
         guard !handles.isEmpty else { return count }
         // Several requests for one session in one turn need one touch.
         handles.sort()

@@ -70,7 +70,7 @@ extension Replica {
         switch validation.followUp {
         case .answer:
             effects.answer(waiting.token, .validated(validation, validUntil: validUntil))
-        case .logTouch, .logFirstUse, .logTime, .logMisuse:
+        case .logTouch, .logFirstUse, .logTime, .logMisuse, .logVisit:
             if let refusal = proposalRefusal {
                 // If logging would only emit an event, skip it: the session's next use emits the
                 // event instead.

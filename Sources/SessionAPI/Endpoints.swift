@@ -29,7 +29,13 @@ extension Endpoint {
                 ),
                 .idle, .ttl,
                 Member("policy", as: "POLICY", .text(nil), "The name of the session's policy."),
-                .ip, .agent,
+                .ip, .agent, .place,
+                Member(
+                    "device_id",
+                    as: "DEVICE-ID",
+                    .bytes(1...RequestBounds.labelBytesMax),
+                    "A random id that the device keeps across logins."
+                ),
                 Member("device", as: "DEVICE", .label, "A name of the device, for lists."),
                 .aal, .amr,
                 Member(
@@ -71,7 +77,7 @@ extension Endpoint {
             "validate",
             "Checks the id of a request.",
             [
-                .id, .ip, .agent,
+                .id, .ip, .agent, .place,
                 Member(
                     "no_touch",
                     as: "NOTOUCH",
@@ -90,7 +96,7 @@ extension Endpoint {
             "Exchanges a refresh token for a new id and token; with aal or amr, as a new login.",
             [
                 Member("refresh_token", .refreshToken, "The token that the holder has presented."),
-                .ip, .agent, .aal, .amr,
+                .ip, .agent, .place, .aal, .amr,
                 Member(
                     "proof",
                     as: "PROOF",
@@ -187,6 +193,30 @@ extension Endpoint {
                 ),
             ],
             .page
+        ),
+        Endpoint(
+            "sessions/history",
+            "readHistory",
+            "history",
+            "Returns the newest events of a subject.",
+            [
+                .subject,
+                Member(
+                    "count",
+                    as: "COUNT",
+                    .integer(1...Int64(Int32.max)),
+                    "Default 100; at most 1,000 are returned."
+                ),
+            ],
+            .history
+        ),
+        Endpoint(
+            "sessions/forget",
+            "forgetSubject",
+            "forget",
+            "Ends the sessions of a subject, and erases its devices and the texts of its events.",
+            [.subject, .by],
+            .ended
         ),
     ]
 
@@ -362,6 +392,12 @@ extension Member {
         as: "AGENT",
         .bytes(nil),
         "The holder's user agent."
+    )
+    fileprivate static let place = Member(
+        "place",
+        as: "PLACE",
+        .bytes(nil),
+        "A label of the holder's place, such as a country."
     )
     fileprivate static let aal = Member(
         "aal",

@@ -22,17 +22,16 @@ package enum OAuthEndpoint: String, CaseIterable, Sendable {
         guard var token = try form.value("token") else {
             throw Problem(.invalidMember, "the form lacks 'token'")
         }
-        func words(_ words: [String]) -> [[UInt8]] { words.map { Array($0.utf8) } }
         guard self == .introspect else {
             // A handle is public, and so no token.
             if SessionHandle(token) != nil { token = [] }
-            return words(["SESSION", "REVOKE"]) + [token]
+            return .words("SESSION", "REVOKE") + [token]
         }
-        var arguments = words(["SESSION", "VALIDATE"]) + [token]
-        for name in ["ip", "agent"] {
+        var arguments = Array.words("SESSION", "VALIDATE") + [token]
+        for name in ["ip", "agent", "place"] {
             if let value = try form.value(name) { arguments += [Array(name.utf8), value] }
         }
-        return arguments + words(["GET"] + Self.claims)
+        return arguments + (["GET"] + Self.claims).map { Array($0.utf8) }
     }
 
     /// `now` is the node's clock, and `cacheTime` the longest time for which a caller may keep an
@@ -72,6 +71,7 @@ package enum OAuthEndpoint: String, CaseIterable, Sendable {
             let names = methods.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: ",") }
             pairs.append(.init("amr", .array(names.map(RESPValue.bulk))))
         }
+        pairs += session.filter { $0.hasKey("places") }
         if case .map(let fields) = value("fields") { pairs += fields.filter(\.value.isUTF8) }
         return RESPValue.map(pairs).json
     }

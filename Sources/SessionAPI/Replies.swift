@@ -17,6 +17,8 @@ extension Endpoint.Reply {
                 .integer(nil),
                 "After a refresh: the seconds that the id lasts."
             ),
+            .optional("device_status", .text(nil), "With device_id: first, known or new."),
+            .optional("device_aal", .integer(nil), "The highest level of its earlier logins."),
             .optional("challenge", .text(nil), "For the header Secure-Session-Registration."),
             .optional(
                 "guest",
@@ -33,6 +35,7 @@ extension Endpoint.Reply {
                 .idExpiresAt,
                 .optional("rotate", .flag, "Present if the holder should get a new id."),
                 .mismatch,
+                .optional("places", .text(nil), "Since the latest login: moved or two-places."),
                 .optional(
                     "valid_until",
                     .integer(nil),
@@ -56,6 +59,8 @@ extension Endpoint.Reply {
                         .label("agent", "The user agent at the login."),
                         .label("device", "The name of the device."),
                         Member("policy", .text(nil), "Empty for the policy 'default'."),
+                        .optional("last_ip", .bytes(nil), "With places: the latest one's address."),
+                        .optional("last_place", .bytes(nil), "With places: its label."),
                     ]
                 ),
                 "Oldest first."
@@ -72,23 +77,23 @@ extension Endpoint.Reply {
                 .integer(nil),
                 "The number of shard groups in which events were missed."
             ),
-            Member(
-                "events",
-                .list(
-                    "Event",
-                    [
-                        Member("id", .text(nil), "Identifies the event together with the handle."),
-                        Member("kind", .text(nil), "Such as created or revoked."),
-                        .time("at", "When it happened."),
-                        .handle, .label("subject", "Empty if no longer known."),
-                        .label("reason", "Depends on the kind."),
-                        .label("by", "Who ended the session."),
-                        .label("ip", "The holder's address."),
-                        .optional("successor", .text(nil), "The handle that replaces this one."),
-                    ]
-                ),
-                "In order for each subject."
-            ),
+            Member("events", eventList, "In order for each subject."),
+        ]
+    )
+
+    static let history = map("History", [Member("events", eventList, "Newest first.")])
+
+    private static let eventList = Member.Kind.list(
+        "Event",
+        [
+            Member("id", .text(nil), "Identifies the event together with the handle."),
+            Member("kind", .text(nil), "Such as created or revoked."),
+            .time("at", "When it happened."),
+            .handle, .label("subject", "Empty if no longer known."),
+            .label("reason", "Depends on the kind."),
+            .label("by", "Who ended the session."),
+            .label("ip", "The holder's address."),
+            .optional("successor", .text(nil), "The handle that replaces this one."),
         ]
     )
 

@@ -64,6 +64,12 @@ extension StateMachine {
             case .agent:
                 let isIntact = SharedAgents.isWellFormed(payload, deadline: records.deadline(id))
                 if !isIntact || level < .fourth { violations.append("agent \(id) malformed") }
+            case .devices:
+                let known = devices(in: id)
+                if known.deadline != records.deadline(id) || devicesRecord(of: known.subject) != id
+                {
+                    violations.append("devices \(id) malformed, or not found by their subject")
+                }
             case let kind?:
                 let isIntact = keyspace.isWellFormed(payload, kind, deadline: records.deadline(id))
                 if !isIntact { violations.append("value \(id) malformed") }
@@ -80,7 +86,7 @@ extension StateMachine {
             let payload = records.payload(id)
             let sequence: UInt64
             switch records.kind(id) {
-            case .value, .string, .hash, .set, .list, .member, .remains, .agent: continue
+            case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices: continue
             case .session:
                 let view = SessionView(payload: payload)
                 sequence = view.sequence
@@ -104,7 +110,7 @@ extension StateMachine {
             let payload = records.payload(id)
             bytes += payload.count
             switch records.kind(id) {
-            case .value, .string, .hash, .set, .list, .member, .remains, .agent: break
+            case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices: break
             case .session:
                 let deadline = SessionView(payload: payload).timer
                 if records.deadline(id) != deadline { violations.append("session \(id): deadline") }
@@ -141,7 +147,10 @@ extension StateMachine {
         if listed.count(where: { records.kind($0) == .tombstone }) != tombstones {
             violations.append("tombstones are miscounted")
         }
-        violations += sessions.checkInvariants()
+        if usedRecords.count(where: { records.kind($0) == .devices }) != deviceIndex.count {
+            violations.append("the index of devices has other entries")
+        }
+        violations += sessions.checkInvariants() + deviceIndex.checkInvariants()
     }
 
     /// Checks that each shared agent is indexed, and counts exactly the sessions that refer to it.

@@ -83,6 +83,12 @@ package enum Limits {
     /// Maximum size of a group's event log: about 40,000 events. A reader that polls every second
     /// keeps up with that many events per second.
     package static let eventLogBytes = 4 * 1024 * 1024
+    /// The age at which an event is dropped, from cluster level 4 on.
+    static let eventLifetime = Milliseconds.seconds(30 * 86_400)
+    /// Events go up to this much later, so that an idle group needs few entries for that.
+    static let eventExpiryBatch = Milliseconds.seconds(3_600)
+    /// How many chunks the use of an ended id searches for its subject: some hundred events.
+    static let chunksPerLookup = 4
     /// Size at which an event chunk is closed.
     package static let eventChunkBytes = 4 * 1024
     /// Maximum number of events in a node's report: one per source of refused requests, plus
@@ -145,6 +151,20 @@ package enum Limits {
     static let sharedAgentLengths = 16...agentBytes
     /// Memory of a shared agent besides its record: its count of uses, in a half-full table.
     static let sharedAgentOverheadBytes = 24
+
+    /// Maximum length of a place's label. The text of each address is shorter.
+    package static let placeBytes = 64
+    /// The places that a session remembers: two holders, each with IPv4 and IPv6.
+    static let places = 4
+    /// The time within which a session must alternate to be in two places.
+    static let placeWindow = Milliseconds.seconds(600)
+    /// A session logs so many changes of its place at once, and then one in each interval. A pool
+    /// of addresses would otherwise turn each read into a write.
+    static let visitBurst: UInt64 = 6
+    static let visitInterval = Milliseconds.seconds(15)
+    /// The devices that a subject's record has, and how long each counts after its last login.
+    static let devices = 16
+    static let deviceLifetime = Milliseconds.seconds(90 * 86_400)
 
     /// Size at which a snapshot section is closed. A section holds at least one record.
     package static let snapshotSectionBytes = 256 * 1024

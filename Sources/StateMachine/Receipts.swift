@@ -243,10 +243,10 @@ extension Command {
         case .call, .transaction, .script, .create, .renew, .revoke, .revokeAll, .setFields,
             .unsetFields, .takeField,
             .rotate, .refresh, .handOver, .adopt, .changeSubject, .lock, .unlock, .challenge,
-            .prove, .bind, .limited:
+            .prove, .bind, .forget, .limited:
             true
         case .touch, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
-            .raiseLevel, .keepTogether, .audited, .report, .forwarded, .sessionKeys, .trim:
+            .raiseLevel, .keepTogether, .audited, .report, .forwarded, .sessionKeys, .trim, .visit:
             false
         }
     }

@@ -50,6 +50,21 @@ extension StateMachine {
         )
     }
 
+    /// Returns up to `Limits.eventsPerRead` of a subject's events, newest first.
+    package func history(of subject: ArraySlice<UInt8>, limit: Int) -> [SessionEvent] {
+        events.newest(min(limit, Limits.eventsPerRead)) { $0.isSessionEvent(of: subject) }
+    }
+
+    /// Returns the newest events of some kinds, newest first.
+    package func newestEvents(
+        limit: Int,
+        where matches: (SessionEvent.Kind, _ reason: UnsafeRawBufferPointer) -> Bool
+    )
+        -> [SessionEvent]
+    {
+        events.newest(limit) { matches($0.kind, $0.reason) }
+    }
+
     /// The id of the most recent event.
     package var lastEvent: EventID { events.lastID }
 }

@@ -1,10 +1,11 @@
 // Derives the groups of a cluster from those of a backup that has fewer. If the new number is a
 // multiple of the old, each new group's slots lie within one old group, its parent.
 //
-//     sessions, and the keys of a spread database 0   go to the group of their slot
+//     sessions, devices, keys of a spread database 0  go to the group of their slot
 //     a database that is together                     goes to its new home group
 //     policies, rules, time, sequence numbers         are inherited by all children
-//     users, events, counters                         stay with the first child only
+//     the events of sessions                          go with their sessions
+//     users, other events, counters                   stay with the first child only
 
 import HoldfastWire
 import Keyspace
@@ -29,10 +30,13 @@ extension StateMachine {
         (child.nextSequence, child.policies) = (parent.nextSequence, parent.policies)
         if parent.sweep != nil { child.sweep = 0 }
         if number.isMultiple(of: children) {
-            (child.users, child.events, child.counters) = (
-                parent.users, parent.events, parent.counters
-            )
-            child.isTogether = parent.isTogether
+            (child.users, child.counters) = (parent.users, parent.counters)
+            (child.isTogether, child.signals) = (parent.isTogether, parent.signals)
+        }
+        // FORGET searches only the group of its subject.
+        child.events = parent.events.filtered {
+            $0.kind.isSessionEvent
+                ? slots.contains($0.handle.slot) : number.isMultiple(of: children)
         }
         child.copySessions(of: parent, in: slots)
         child.keyspace.copy(database: 0, from: parent.keyspace) { name in
@@ -59,6 +63,10 @@ extension StateMachine {
         var live: [(sequence: UInt64, record: RecordID)] = []
         for source in 0..<RecordID(parent.records.slots) where !parent.records.isFree(source) {
             let (kind, payload) = (parent.records.kind(source), parent.records.payload(source))
+            if kind == .devices {
+                let known = parent.devices(in: source)
+                if slots.contains(HashSlot.of(known.subject)) { insert(known) }
+            }
             guard kind == .session || kind == .tombstone else { continue }
             let handle = SessionLayout.handle(of: payload)
             guard slots.contains(handle.slot) else { continue }

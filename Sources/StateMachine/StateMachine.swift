@@ -28,10 +28,13 @@ package struct StateMachine: Sendable {
     /// Whether all keys of database 0 are in group 0. Only that group has the answer.
     package internal(set) var isTogether = false
     private var sessionCounters = Counters()
+    package internal(set) var signals = Signals()
     /// Sessions and tombstones, by handle.
     var sessions = HashIndex()
     var subjects = SubjectIndex()
     var agents = SharedAgents()
+    /// The records of `KnownDevices`, by subject.
+    var deviceIndex = HashIndex()
     /// The number of tombstones in `sessions`.
     var tombstones = 0
     /// The sequence number of the next session id, issued by a login or a rotation.
@@ -85,6 +88,7 @@ package struct StateMachine: Sendable {
             time = stamp
         }
         events.startNumbering(forEntryAt: index)
+        if level >= .fourth { events.expire(at: time) }
         let commands = min(max(commandCount, 0), Limits.commandsPerEntry)
         removeDue(steps: Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand)
         continueSweep()
@@ -154,6 +158,8 @@ package struct StateMachine: Sendable {
         case .misuse(let misuses): return apply(misuses)
         case .challenge(let request): return apply(request)
         case .bind(let bind): return apply(bind)
+        case .visit(let visits): return apply(visits)
+        case .forget(let forget): return apply(forget)
         case .prove(let proof): return apply(proof)
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end): return apply(end)
@@ -184,7 +190,8 @@ package struct StateMachine: Sendable {
     /// deadline. During a sweep it is `zero`, because only new entries advance the sweep.
     package var nextDeadline: MachineTime? {
         guard sweep == nil, !keyspace.isFlushing else { return .zero }
-        let earliest = records.wheel.earliestDeadline
+        var earliest = records.wheel.earliestDeadline
+        if level >= .fourth, let end = events.deadline { earliest = min(end, earliest ?? end) }
         return keyspace.sessionKeys.nextDeadline.map { min($0, earliest ?? $0) } ?? earliest
     }
 
@@ -211,6 +218,7 @@ package struct StateMachine: Sendable {
         if level >= .third {
             word = (keyspace.words + [isTogether ? 1 : 0]).reduce(word, DigestFunction.mix)
         }
+        if level >= .fourth { word = signals.words.reduce(word, DigestFunction.mix) }
         word = keyspace.sessionKeys.digest(after: word)
         return StateDigest(rawValue: receipts.digest(after: word))
     }
@@ -249,12 +257,13 @@ extension StateMachine {
         case .value, .string, .hash, .set, .list:
             keyspace.removeExpired(record)
             settleSessionKeys()
-        case .member, .remains, .agent: preconditionFailure("only keys and sessions expire")
+        case .member, .remains, .agent: preconditionFailure("this record has no deadline")
         case .session:
             counters.sessionsExpired &+= 1
             end(record, .expired)
         case .tombstone:
             removeTombstone(record)
+        case .devices: removeDevices(in: record)
         }
     }
 

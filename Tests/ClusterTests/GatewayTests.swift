@@ -6,10 +6,10 @@ import Testing
 
 @Suite("Reverse proxies", .serialized)
 struct ProxyTests {
-    /// Our three headers in every spelling that some application takes for them.
+    /// Our four headers in every spelling that some application takes for them.
     private static let forgeries = "-_.!#$%&'*+^`|~".map { first in
         "-_.!#$%&'*+^`|~".flatMap { second in
-            ["Subject", "handle", "LEVEL"].map { "X\(first)session\(second)\($0): 3" }
+            ["Subject", "handle", "LEVEL", "Places"].map { "X\(first)session\(second)\($0): 3" }
         }
     }
 
@@ -91,10 +91,10 @@ struct ProxyTests {
         func checkIdentities(_ proxy: Proxy) async throws {
             let name = Comment(rawValue: proxy.name)
             let (login, cookie) = try await logIn()
-            let page = "page of ann%20lee \(login.token.rawValue.prefix { $0 != "." }) 1"
+            let page = "page of - ann%20lee \(login.token.rawValue.prefix { $0 != "." }) 1"
             for forged in forgeries {
                 #expect(try await verdict(proxy, "/", [cookie] + forged).text.hasSuffix(page), name)
-                #expect(try await verdict(proxy, "/login", forged).text.hasSuffix("of - - -"), name)
+                #expect(try await verdict(proxy, "/login", forged).text.hasSuffix("- - - -"), name)
             }
             let dropping = "Connection: close, X-Session-Subject, X-Session-Level"
             #expect(try await verdict(proxy, "/", [cookie, dropping]).text.hasSuffix(page), name)

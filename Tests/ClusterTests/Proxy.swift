@@ -27,7 +27,7 @@ struct Proxy {
         return (text.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0, text)
     }
 
-    /// Starts an application that replies with the subject, handle and level that it was given.
+    /// Starts an application that replies with the places, subject, handle and level that it got.
     /// Like CGI, it takes every sign in the name of a header for an underscore. Caches may store
     /// its replies.
     static func application(_ cluster: TestCluster) throws -> Proxy {
@@ -37,7 +37,7 @@ struct Proxy {
             class Page(http.server.BaseHTTPRequestHandler):
                 def do_GET(self):
                     seen = [(re.sub("[^A-Z]", "_", n.upper()), v) for n, v in self.headers.items()]
-                    names = ["X_SESSION_SUBJECT", "X_SESSION_HANDLE", "X_SESSION_LEVEL"]
+                    names = ["X_SESSION_" + n for n in ("PLACES", "SUBJECT", "HANDLE", "LEVEL")]
                     values = [",".join(v for n, v in seen if n == name) or "-" for name in names]
                     self.send_response(200)
                     self.send_header("Cache-Control", "public, max-age=60")

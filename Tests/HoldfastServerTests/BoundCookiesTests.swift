@@ -16,7 +16,7 @@ struct BoundCookiesTests {
     private let site = TokenSite()
     private let browser = TestDevice()
 
-    private func logIn(_ options: String = "") -> String {
+    private func logIn(_ options: String = "CHALLENGE") -> String {
         site.field("id", of: "SESSION CREATE alice \(options)")
     }
 
@@ -75,7 +75,7 @@ struct BoundCookiesTests {
         let first = try pair(bind(id))
         #expect(try pair(bind(id)) == first && bind(id, by: TestDevice()).status == .badRequest)
         let rotated = site.field("id", of: "SESSION ROTATE \(logIn())")
-        for id in [first.id, rotated] + ["REFRESH", "KEY \(browser.name)"].map(logIn) {
+        for id in [first.id, rotated] + ["", "REFRESH", "KEY \(browser.name)"].map(logIn) {
             #expect(try bind(id).status == .badRequest)
         }
         site.wait(60)
@@ -95,6 +95,21 @@ struct BoundCookiesTests {
             site.wait(1_700)
             #expect(site.status(lost) == "valid")
         }
+    }
+
+    @Test("a thief who binds first does not outlast a logout", arguments: [false, true])
+    func logout(byCookie: Bool) throws {
+        let login = logIn()
+        var latest = try pair(bind(login))
+        for _ in 0..<3 {
+            #expect(site.status(latest.id) == "valid")
+            latest = try pair(refresh(latest.token, by: browser, as: browser.name))
+        }
+        #expect(site.status(login) == "unknown")
+        #expect(site.send("HOLDFAST GENUINE \(login)") == .integer(1))
+        let text = byCookie ? "\(latest.token)~\(browser.name)" : login
+        #expect(site.send("SESSION REVOKE \(text)") == .integer(1))
+        #expect(site.status(latest.id) == "revoked")
     }
 
     @Test("each use restarts the idle timeout", arguments: [1, 2])

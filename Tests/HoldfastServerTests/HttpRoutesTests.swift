@@ -29,7 +29,12 @@ struct HttpRoutesTests {
         let reply = try server.reply(to: .get("/auth/nginx"), on: EmbeddedEventLoop()).wait()
         let headers = reply.headers.map { "\($0.0): \($0.1)" }
         #expect(reply.status == .serviceUnavailable)
-        #expect(headers == ["X-Session-Subject: -", "X-Session-Handle: -", "X-Session-Level: -"])
+        #expect(
+            headers == [
+                "X-Session-Subject: -", "X-Session-Handle: -", "X-Session-Level: -",
+                "X-Session-Places: -",
+            ]
+        )
     }
 
     @Test("basic authentication finds a name with colons, and a password with colons")

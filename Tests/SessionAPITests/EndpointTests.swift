@@ -143,7 +143,17 @@ final class EndpointTests {
         )
         try alive(String(id.prefix(22)), ended: String(guest.prefix(22)))
         try phoneAndLogout()
+        try deviceAndErasure()
         #expect(called == Set(Endpoint.byPath.keys))
+    }
+
+    private func deviceAndErasure() throws {
+        let device = try call("sessions", ["subject": "eve", "device_id": "1", "place": "DE"])
+        #expect(try text(device, "device_status") == "first")
+        #expect(
+            try (call("sessions/history", ["subject": "eve"])["events"] as? [Object])?.count == 1
+        )
+        #expect(try call("sessions/forget", ["subject": "eve"])["ended"] as? Int == 1)
     }
 
     private func alive(_ handle: String, ended: String) throws {

@@ -118,7 +118,7 @@ private struct Histories {
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
         case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited: break
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
-            .keepTogether, .sessionKeys, .trim, .bind:
+            .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget:
             Issue.record("the model is of level 1")
         }
         check(handle(random.below(source.names)))
@@ -237,7 +237,7 @@ private struct Histories {
             case .limited: "limited"
             case .report: "report"
             case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
-                .keepTogether, .sessionKeys, .trim, .bind:
+                .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget:
                 "level 3"
             }
         let word =
@@ -317,7 +317,7 @@ struct ModelTests {
             machine.beginEntry(at: now, commandCount: 1, index: 1)
             let command: Command =
                 switch first.followUp {
-                case .answer, .logTime, .logFirstUse: .time
+                case .answer, .logTime, .logFirstUse, .logVisit: .time
                 case .logTouch: .touch([handle(number)])
                 case .logMisuse(let misuse): .misuse([misuse])
                 }

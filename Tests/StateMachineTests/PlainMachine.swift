@@ -142,7 +142,8 @@ struct PlainMachine {
         case .takeField(let take):
             return change(take.handle, take.digest, take.request) { $0.take(take) }
         case .oldCall(let call): return .reply(reply(to: call))
-        case .call, .transaction, .script, .keepTogether, .sessionKeys, .trim, .bind:
+        case .call, .transaction, .script, .keepTogether, .sessionKeys, .trim, .bind, .visit,
+            .forget:
             preconditionFailure(
                 "the model takes "
                     + "parsed commands"

@@ -157,9 +157,13 @@ struct RefreshTests {
             seed: request.seed
         )
         _ = machine.apply(.raiseLevel(.fourth))
-        _ = machine.apply(.create(login(1, "bob", idle: 30 * minute)))
-        for command in [Command.create(create), .refresh(request), .setPolicy(policy), .bind(bind)]
-        {
+        var browser = login(1, "bob", idle: 30 * minute)
+        browser.isBindable = true
+        (policy.hasPlaces, request.place) = (true, [65])
+        for command in [
+            Command.create(create), .create(browser), .refresh(request), .setPolicy(policy),
+            .bind(bind),
+        ] {
             var writer = ByteWriter()
             command.encode(into: &writer)
             var reader = ByteReader(writer.bytes[...])

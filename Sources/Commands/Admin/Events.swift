@@ -157,7 +157,7 @@ extension EventCursor {
 
 extension SessionEvent {
     /// Administrative events have a count instead of a handle.
-    fileprivate var listed: RESPValue {
+    var listed: RESPValue {
         let pairs: [RESPPair] = [
             .init("id", .text(id.text)), .init("kind", .text(kind.wireName)),
             .init("at", .time(time)),
@@ -181,6 +181,10 @@ extension SessionEvent.Kind {
         case .mismatch: "mismatch"
         case .limitReached: "limit-reached"
         case .usedAfterEnd: "used-after-end"
+        case .moved: "moved"
+        case .twoPlaces: "two-places"
+        case .newDevice: "new-device"
+        case .forgotten: "forgotten"
         case .userAdded: "user-added"
         case .userRemoved: "user-removed"
         case .userEnabled: "user-enabled"

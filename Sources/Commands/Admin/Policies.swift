@@ -17,6 +17,7 @@
 //     IP, AGENT   how closely a client's address and user agent must match the session's
 //     PROOF       how often the client must prove that it has the session's device key
 //     MISMATCH    the action if a client fails the IP, AGENT or PROOF check
+//     PLACES      whether sessions remember where they are used, and report a move
 //     REVISION    orders changes of the policy: the highest wins; the default is the node's clock
 //                 in milliseconds
 //
@@ -93,7 +94,7 @@ extension CommandTable {
         .init(
             """
             HOLDFAST POLICY SET name [IDLE seconds] [TTL seconds] [MAX count <EVICT|REJECT>] \
-            [COUNT <ALL|OWN>] \
+            [COUNT <ALL|OWN>] [PLACES <ON|OFF>] \
             [ROTATE seconds] [REFRESH seconds] [GRACE seconds] [REUSE <REPORT|END>] \
             [REMEMBER seconds] [IP <OFF|EXACT|bits4/bits6>] [AGENT <OFF|FAMILY|EXACT>] \
             [PROOF seconds] [MISMATCH <REFUSE|STEP-UP|WARN>] [REVISION number] [SLOT slot]
@@ -228,7 +229,7 @@ extension RequestReader {
         return true
     }
 
-    /// Reads `IP`, `AGENT`, `MISMATCH`, `COUNT` or `REUSE`. Throws a syntax error for others.
+    /// Reads an option whose value is a keyword. Throws a syntax error for others.
     private func readRuleOption(
         _ frame: RequestFrame,
         _ index: Int,
@@ -251,6 +252,8 @@ extension RequestReader {
             )
         } else if frame.equals(index, "COUNT") {
             policy.countsOwnSessions = try choice(frame, value, [("ALL", false), ("OWN", true)])
+        } else if frame.equals(index, "PLACES") {
+            policy.hasPlaces = try choice(frame, value, [("ON", true), ("OFF", false)])
         } else if frame.equals(index, "REUSE") {
             policy.reuse = try choice(frame, value, [("REPORT", .report), ("END", .end)])
         } else {
@@ -315,6 +318,7 @@ extension SessionPolicy {
         // Only if they are set: `PolicyCommand.joined` compares the lists of older nodes too.
         if let idLifetime { pairs.append(.init("refresh", seconds(idLifetime))) }
         if countsOwnSessions { pairs.append(.init("count", .text("own"))) }
+        if hasPlaces { pairs.append(.init("places", .text("on"))) }
         // `PolicyCommand.joined` fills in the cluster's counts.
         return .map(pairs + [.init("groups", .integer(1)), .init("of", .integer(1))])
     }

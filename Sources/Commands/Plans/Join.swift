@@ -158,14 +158,13 @@ package struct Join: Sendable {
                     groupCount: groups.count,
                     cluster: groups.cluster
                 )
-                // Only group 0 has administrative events. A leader of the first release has none
-                // and refuses the request; then the client asks for session events only.
-                let isAdmin = includesAdminEvents && group == 0
-                let name = isAdmin ? "HOLDFAST EVENTS" : "SESSION EVENTS *"
+                // A leader of the first release has no administrative events and refuses the
+                // request; then the client asks for session events only.
+                let name = includesAdminEvents ? "HOLDFAST EVENTS" : "SESSION EVENTS *"
                 let action = Action.events(
                     after: position,
                     count: count,
-                    includesAdminEvents: isAdmin
+                    includesAdminEvents: includesAdminEvents
                 )
                 add(
                     group,

@@ -83,11 +83,14 @@ package enum StepResult: Equatable, Sendable {
 }
 
 extension KeyedOperation {
-    /// Whether this is a write whose options a leader at `level` may not know.
+    /// Whether this is a request whose options a leader at `level` may not know.
     fileprivate func hasOptions(above level: ClusterLevel, refusedBy error: ErrorReply) -> Bool {
+        if case .validate(let proof, _) = action { return proof.place != nil && error == .syntax }
+        if case .read(_, .events) = action { return error.isUnknownSubcommand }
         guard case .write(let command, _) = action else { return false }
         return switch command {
-        case .create, .rotate, .revoke, .refresh, .bind, .changeSubject, .setPolicy, .audited:
+        case .create, .rotate, .revoke, .refresh, .bind, .forget, .changeSubject, .setPolicy,
+            .audited:
             // Some options are not in the log. This node has found their syntax correct.
             command.level > level || error == .syntax
         default: false

@@ -43,7 +43,7 @@ extension RequestReader {
 
 extension ErrorReply {
     package static let notBindable = ErrorReply(
-        "ERR only a login's first id can be bound: within a minute, and if it has no key or "
-            + "refresh token"
+        "ERR only a login's first id can be bound: within a minute, once, and if the login "
+            + "had CHALLENGE"
     )
 }

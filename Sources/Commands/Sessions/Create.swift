@@ -13,7 +13,7 @@ extension CommandTable {
             SESSION CREATE subject [ID id|REQ text] [REFRESH] [FROM guest-id] [IDLE seconds] \
             [TTL seconds] [POLICY name] [IP address] [AGENT agent] [DEVICE label] [AAL level] \
             [AMR methods] [KEY <public-key|proof>] [CHALLENGE] [MAX count <REJECT|EVICT>] \
-            [SET <field value>...]
+            [PLACE label] [DEVICE-ID text] [SET <field value>...]
             """,
             "Creates a session, and returns its id.",
             .app,
@@ -28,19 +28,18 @@ private struct LoginOptions {
     var id: SessionID?
     var key: ArraySlice<UInt8>?
     var refreshes = false
-    var wantsChallenge = false
     /// The guest's id; `nil` if the presented text is none. `create.awaitsGuest` is set either way.
     var guest: SessionID?
     var proof: [UInt8]?
 
-    func check(hasDeviceKey: Bool) throws(ErrorReply) {
+    func check(_ create: CreateSession) throws(ErrorReply) {
         guard id == nil || (key == nil && !refreshes) else {
             throw ErrorReply("ERR ID goes with neither REQ nor REFRESH; leave it out, and give REQ")
         }
         guard proof == nil || refreshes else {
             throw ErrorReply("ERR a proof as KEY binds the refresh token; ask for one with REFRESH")
         }
-        guard !wantsChallenge || !(refreshes || hasDeviceKey) else {
+        guard !create.isBindable || !refreshes && create.key == nil else {
             throw ErrorReply("ERR CHALLENGE is for a browser's login, without REFRESH and KEY")
         }
     }
@@ -86,7 +85,7 @@ extension RequestReader {
                 "ERR FROM names the session that this login creates; use a new ID or REQ"
             )
         }
-        let action = Action.write(.create(create)) { [binds = options.wantsChallenge] outcome in
+        let action = Action.write(.create(create)) { [binds = create.isBindable] outcome in
             switch outcome {
             case .created(let session, evicted: _) where binds:
                 self.addingChallenge(to: issue.reply(session, self.secrets))
@@ -120,7 +119,7 @@ extension RequestReader {
                 continue
             }
             if frame.equals(index, "CHALLENGE") {
-                options.wantsChallenge = true
+                create.isBindable = true
                 index += 1
                 continue
             }
@@ -150,7 +149,7 @@ extension RequestReader {
         if let proof = options.proof {
             (create.key, create.needsProof) = (try signer(ofProof: proof, for: nil), true)
         }
-        try options.check(hasDeviceKey: create.key != nil)
+        try options.check(create)
         return options
     }
 
@@ -182,6 +181,15 @@ extension RequestReader {
         } else if frame.equals(index, "MAX") {
             create.cap = try cap(frame, index + 1)
             return 1
+        } else if frame.equals(index, "PLACE") {
+            create.place = place(frame, index + 1)
+        } else if frame.equals(index, "DEVICE-ID") {
+            let id = try label(frame, index + 1)
+            guard !id.isEmpty else {
+                throw ErrorReply("ERR DEVICE-ID must not be empty; give the device a random id")
+            }
+            // With the subject, so that the records do not show who shares a device.
+            create.deviceID = secrets.digest(ofSecret: Array(create.subject + id)).word0
         } else {
             throw .syntax
         }

@@ -26,7 +26,10 @@ extension RequestReader {
         guard frame.count > 3 else {
             return .keyed(
                 slot: frame.slot(2),
-                action: .read({ .array($0.list(subject[...]).map($0.listed)) }, subject: subject)
+                action: .read(
+                    { .array($0.list(subject[...]).map($0.listed)) },
+                    over: .sessions(of: subject)
+                )
             )
         }
         var after: UInt64 = 0
@@ -53,7 +56,7 @@ extension RequestReader {
                 .init("sessions", .array(page.map(machine.listed))),
             ])
         }
-        return .keyed(slot: frame.slot(2), action: .read(page, subject: subject))
+        return .keyed(slot: frame.slot(2), action: .read(page, over: .sessions(of: subject)))
     }
 
     /// Reads the number after `COUNT`.
@@ -66,12 +69,17 @@ extension RequestReader {
 
 extension StateMachine {
     fileprivate func listed(_ session: SessionView) -> RESPValue {
-        session.listed(agent: agent(of: session))
+        var pairs = session.listed(agent: agent(of: session))
+        if let (label, ip) = lastPlace(of: session) {
+            pairs.append(.init("last-ip", .bulk(session.detached(ip))))
+            pairs.append(.init("last-place", .bulk(session.detached(label))))
+        }
+        return .map(pairs)
     }
 }
 
 extension SessionView {
-    fileprivate func listed(agent: ArraySlice<UInt8>) -> RESPValue {
+    fileprivate func listed(agent: ArraySlice<UInt8>) -> [RESPPair] {
         let pairs: [RESPPair] = [
             .init("handle", .handle(handle)), .init("version", .number(version)),
             .init("created-at", .time(createdAt)), .init("idle-expires-at", .time(idleExpiresAt)),
@@ -81,6 +89,6 @@ extension SessionView {
             .init("device", .bulk(detached(device))),
             .init("aal", .number(assurance)), .init("policy", .bulk(detached(policy))),
         ]
-        return .map(methods.isEmpty ? pairs : pairs + [.init("amr", .bulk(detached(methods)))])
+        return methods.isEmpty ? pairs : pairs + [.init("amr", .bulk(detached(methods)))]
     }
 }

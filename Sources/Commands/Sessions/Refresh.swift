@@ -10,8 +10,9 @@ extension CommandTable {
     static let refresh: [CommandRow] = [
         .init(
             """
-            SESSION REFRESH token [IP address] [AGENT agent] [AAL level] [AMR methods] \
-            [PROOF public-key signature] [JWS proof] [KEY public-key] [ISSUED time] [CONFIRMED]
+            SESSION REFRESH token [IP address] [AGENT agent] [PLACE label] [AAL level] \
+            [AMR methods] [PROOF public-key signature] [JWS proof] [KEY public-key] \
+            [ISSUED time] [CONFIRMED]
             """,
             "Exchanges a refresh token for a new id and a new refresh token.",
             .app,
@@ -80,6 +81,8 @@ extension RequestReader {
                 refresh.client.ip = try label(frame, index + 1)
             } else if frame.equals(index, "AGENT") {
                 refresh.client.agent = agent(frame, index + 1)
+            } else if frame.equals(index, "PLACE") {
+                refresh.place = place(frame, index + 1)
             } else if frame.equals(index, "AAL") {
                 refresh.assurance = try assurance(frame, index + 1)
             } else if frame.equals(index, "AMR") {

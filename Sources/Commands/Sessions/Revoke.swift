@@ -32,7 +32,7 @@ extension RequestReader {
         var family: ShortDigest?
         if let parsedHandle = frame.withBytes(2, { SessionHandle($0) }) {
             handle = parsedHandle
-        } else if let token = frame.withBytes(2, { RefreshSecret(parsing: $0) }) {
+        } else if let token = frame.withBytes(2, { RefreshSecret(parsingCookie: $0) }) {
             (handle, family) = (token.handle, shortDigest(token.family))
         } else {
             let id = try presentedID(frame)

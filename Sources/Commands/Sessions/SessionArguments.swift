@@ -59,6 +59,13 @@ extension RequestReader {
         frame.bytes(index)[...].prefix(utf8Bytes: RequestBounds.agentBytesMax)
     }
 
+    /// Reads the label of a place; `nil` if it is empty. A long one must not fail a request.
+    func place(_ frame: RequestFrame, _ index: Int) -> [UInt8]? {
+        let text = frame.bytes(index)
+        guard text.count > Limits.placeBytes else { return text.isEmpty ? nil : text }
+        return Array(text[...].prefix(utf8Bytes: Limits.placeBytes))
+    }
+
     /// Reads a short text for display, such as a device name or a revocation reason.
     func label(
         _ frame: RequestFrame,

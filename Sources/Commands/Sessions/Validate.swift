@@ -10,7 +10,7 @@ extension CommandTable {
     static let validate: [CommandRow] = [
         .init(
             """
-            SESSION VALIDATE id [IP address] [AGENT agent] [NOTOUCH] [CONFIRMED] \
+            SESSION VALIDATE id [IP address] [AGENT agent] [PLACE label] [NOTOUCH] [CONFIRMED] \
             [GET field...|GETALL]
             """,
             "Checks an id, and restarts the idle timeout of its session.",
@@ -35,6 +35,7 @@ extension RequestReader {
         var (purpose, isTentative) = (ValidatePurpose.use, true)
         var (address, agentName): (ArraySlice<UInt8>, ArraySlice<UInt8>) = ([], [])
         var fields = FieldSelection.none
+        var placeName: [UInt8]?
         var index = 3
         while index < frame.count {
             if frame.equals(index, "NOTOUCH") {
@@ -52,6 +53,9 @@ extension RequestReader {
             } else if frame.equals(index, "GET"), index + 1 < frame.count {
                 fields = .named(try fieldNames(frame, from: index + 1))
                 break
+            } else if frame.equals(index, "PLACE"), index + 1 < frame.count {
+                placeName = place(frame, index + 1)
+                index += 1
             } else {
                 throw .syntax
             }
@@ -63,6 +67,7 @@ extension RequestReader {
                 digest: digest,
                 purpose: purpose,
                 client: ClientInfo(ip: address, agent: agentName),
+                place: placeName,
                 isTentative: isTentative
             ),
             fields
@@ -75,7 +80,7 @@ package final class SessionLookup {
     /// A larger session's reply is not encoded at once.
     private static let textBytesMax = 4 * 1024
     /// Enough for all names, numbers and words of a reply.
-    private static let fixedBytesMax = 704
+    private static let fixedBytesMax = 736
 
     package let proof: ValidateSession
     private let fields: FieldSelection
@@ -150,15 +155,18 @@ private struct ValidNotes {
     private let idExpiresAt: MachineTime?
     private let validUntil: MachineTime?
     private let rotatesAt: MachineTime?
+    private let placeAlert: PlaceAlert?
 
     @inline(__always)
     init(_ validation: Validation) {
         (oldIDLogin, toleratedMismatch) = (validation.oldIDLogin, validation.toleratedMismatch)
         (idExpiresAt, rotatesAt) = (validation.idExpiresAt, validation.rotatesAt)
-        validUntil = validation.validUntil
+        (validUntil, placeAlert) = (validation.validUntil, validation.placeAlert)
     }
 
     private static let valid = ArraySlice("valid".utf8)
+    private static let moved = ArraySlice("moved".utf8)
+    private static let twoPlaces = ArraySlice("two-places".utf8)
 
     @inline(__always)
     func describe(
@@ -195,6 +203,9 @@ private struct ValidNotes {
         if isOldID || rotatesAt.map({ $0 <= now }) == true { pairs.add("rotate", 1) }
         if let toleratedMismatch { pairs.add("mismatch", ArraySlice(toleratedMismatch.names.utf8)) }
         if let validUntil { add("valid-until", validUntil) }
+        if let placeAlert {
+            pairs.add("places", placeAlert == .moved ? Self.moved : Self.twoPlaces)
+        }
     }
 }
 

@@ -139,9 +139,7 @@ final class GatewayCheck: Sendable {
     /// Sends `reply` with a new id as cookie. If that is lost, the browser keeps its old id: that
     /// stays valid as long as the policy allows, and the next request gets the same new one.
     private func rotate(_ id: ArraySlice<UInt8>, in reply: HttpReply, within limit: Duration) {
-        let arguments =
-            ["SESSION", "ROTATE"].map { Array($0.utf8) } + [Array(id)]
-            + ["GRACE", "600"].map { Array($0.utf8) }
+        let arguments = Array.words("SESSION", "ROTATE") + [Array(id)] + Array.words("GRACE", "600")
         observed.client.call(arguments, within: limit, for: exchange) { [self] result in
             var reply = reply
             if case .success(let value) = result, let newID = ReplyFields(value).text("id") {
@@ -165,6 +163,7 @@ final class GatewayCheck: Sendable {
             ("X-Session-Subject", encoded(session?["subject"])),
             ("X-Session-Handle", encoded(session?["handle"])),
             ("X-Session-Level", session.map { String($0.number("aal") ?? 0) } ?? "-"),
+            ("X-Session-Places", encoded(session?["places"])),
         ]
         return reply
     }

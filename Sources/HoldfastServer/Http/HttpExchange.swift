@@ -6,6 +6,7 @@
 //     /v1/...                          that of the command; see `ApiRoutes`
 //     all others                       see `DashboardRoutes`
 
+import Bytes
 import ClusterConfig
 import Commands
 import NIOCore
@@ -88,9 +89,14 @@ final class HttpExchange: Sendable {
         _ serve: @escaping @Sendable (ObservedNode, Gateway) -> Void,
         else refuse: @escaping @Sendable (String) -> Void
     ) {
-        guard let (observed, gateway) = server.nodeAndGateway else { return refuse("starting") }
+        guard let (observed, settings) = server.nodeAndGateway else { return refuse("starting") }
+        var gateway = settings
+        // A setting that comes before the upgrade must not fail each check and refresh.
+        if gateway.placeHeader != nil, observed.context.board.lowestLevel < .fourth {
+            gateway.placeHeader = nil
+        }
         if gateway.trusts(ArraySlice(request.address.utf8)) { return serve(observed, gateway) }
-        HttpLogin(observed.context).check(request, .checker, on: loop) { [self] decision in
+        HttpLogin(observed.context).check(request, .checker, on: loop) { [self, gateway] decision in
             guard case .refused(let refusal) = decision else {
                 return LargeWork.run(if: request.mustLeaveLoop) { serve(observed, gateway) }
             }

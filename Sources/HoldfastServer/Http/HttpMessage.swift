@@ -78,6 +78,13 @@ struct HttpHeaders: Sendable {
         return values
     }
 
+    /// Returns the last field with this name, which must be in lowercase.
+    func last(_ name: String) -> ArraySlice<UInt8>? {
+        fields.last { field in
+            field.name.elementsEqual(name.utf8) { (0x41...0x5a ~= $0 ? $0 | 0x20 : $0) == $1 }
+        }?.value
+    }
+
     /// Returns the elements of the comma-separated lists in all fields with this name.
     func elements(of name: StaticString) -> [ArraySlice<UInt8>] {
         self[name].flatMap { $0.split(separator: UInt8(ascii: ",")) }

@@ -44,11 +44,15 @@ extension HttpRequest {
         return address
     }
 
-    /// Returns the options IP and AGENT, to which a policy may bind sessions.
+    /// Returns the options IP, AGENT and PLACE, which a policy may use.
     func clientOptions(behind gateway: Gateway) -> [[UInt8]] {
         var options = browserAddress(behind: gateway).map { [Array("IP".utf8), Array($0)] } ?? []
         if let agent = headers["User-Agent"].first, !agent.isEmpty {
             options += [Array("AGENT".utf8), Array(agent)]
+        }
+        // If a proxy appends its header instead of replacing the browser's, its own is the last.
+        if let label = gateway.placeHeader.flatMap(headers.last), !label.isEmpty {
+            options += [Array("PLACE".utf8), Array(label)]
         }
         return options
     }

@@ -28,6 +28,8 @@ package enum RecordKind: UInt8, Sendable {
     case list = 9
     /// A user agent that sessions share.
     case agent = 10
+    /// The devices from which a subject has logged in.
+    case devices = 11
 
     package var isKey: Bool { hasValue || isCollection }
     var hasValue: Bool { isString || self == .list }

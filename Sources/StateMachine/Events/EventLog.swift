@@ -1,5 +1,5 @@
 // Keeps the latest `SessionEvent`s of one shard group, oldest first, in chunks of a few kilobytes.
-// Above the size limit the oldest chunk is dropped. If a reader asks for dropped events,
+// The oldest are dropped by a size limit and by their age. If a reader asks for dropped events,
 // `events(after:)` returns `nil`, so that the caller can report the gap.
 //
 // Chunks stay encoded, because a full log (`Limits.eventLogBytes`) holds about 40,000 events and
@@ -19,6 +19,9 @@ struct EventLog: Sendable {
         var bytes: [UInt8]
         /// The sum of the hashes of these events.
         var digest: UInt64 = 0
+        /// Times are only roughly in order: an expiry has the time of its deadline.
+        var firstTime: MachineTime
+        var latestTime = MachineTime.zero
     }
 
     private(set) var chunks: [Chunk] = []
@@ -42,7 +45,7 @@ struct EventLog: Sendable {
     mutating func append(_ event: SessionEvent) {
         let hasSpace =
             !chunks.isEmpty && chunks[chunks.count - 1].bytes.count < Limits.eventChunkBytes
-        if !hasSpace { beginChunk() }
+        if !hasSpace { beginChunk(at: event.time) }
         let newest = chunks.count - 1
         ScratchWriter.with(capacity: event.encodedBytesMax) { writer in
             event.encode(into: &writer, as: nextID, after: hasSpace ? lastID.index : 0)
@@ -53,20 +56,76 @@ struct EventLog: Sendable {
             byteCount += writer.bytes.count
         }
         chunks[newest].lastID = nextID
+        chunks[newest].latestTime = max(chunks[newest].latestTime, event.time)
         lastID = nextID
         nextID = lastID.next
         trim(to: Limits.eventLogBytes)
     }
 
-    private mutating func beginChunk() {
+    private mutating func beginChunk(at time: MachineTime) {
         var bytes: [UInt8] = []
         // With space for a usual last event. An array that doubles could end half empty.
         bytes.reserveCapacity(Limits.eventChunkBytes + 512)
-        chunks.append(Chunk(firstID: nextID, lastID: nextID, bytes: bytes))
+        chunks.append(Chunk(firstID: nextID, lastID: nextID, bytes: bytes, firstTime: time))
     }
 
     mutating func trim(to bytes: Int) {
         while byteCount > bytes { dropOldestChunk() }
+    }
+
+    /// When the first event must be dropped for its age.
+    var deadline: MachineTime? {
+        let age = Limits.eventLifetime.adding(Limits.eventExpiryBatch)
+        return chunks.isEmpty ? nil : chunks[0].firstTime.advanced(by: age)
+    }
+
+    mutating func expire(at now: MachineTime) {
+        guard let deadline, deadline <= now else { return }
+        let limit = now.before(Limits.eventLifetime)
+        while let first = chunks.first, first.latestTime <= limit { dropOldestChunk() }
+        guard let events = chunks.first?.events,
+            let kept = events.firstIndex(where: { $0.time > limit }), kept > 0
+        else { return }
+        lastDroppedID = events[kept - 1].id
+        replace(0, with: events[kept...])
+    }
+
+    /// Changes the events of these chunks. None may grow.
+    mutating func change(_ numbers: [Int], _ change: (inout SessionEvent) -> Void) {
+        for number in numbers {
+            var events = chunks[number].events
+            for index in events.indices { change(&events[index]) }
+            replace(number, with: events[...])
+        }
+    }
+
+    /// Returns a log with some of the events, under their ids.
+    func filtered(_ isKept: (SessionEvent) -> Bool) -> EventLog {
+        var log = EventLog()
+        (log.lastID, log.lastDroppedID, log.nextID) = (
+            lastDroppedID, lastDroppedID, lastDroppedID.next
+        )
+        for event in chunks.lazy.flatMap(\.events) where isKept(event) {
+            log.nextID = event.id
+            log.append(event)
+        }
+        return log
+    }
+
+    private mutating func replace(_ number: Int, with events: ArraySlice<SessionEvent>) {
+        let old = chunks[number]
+        var writer = ByteWriter(capacity: old.bytes.count)
+        var index: UInt64 = 0
+        for event in events {
+            event.encode(into: &writer, as: event.id, after: index)
+            index = event.id.index
+        }
+        guard let new = try? Chunk(checking: writer.bytes[...]) else {
+            preconditionFailure("decoded events are valid")
+        }
+        chunks[number] = new
+        byteCount += new.bytes.count - old.bytes.count
+        digest &+= new.digest &- old.digest
     }
 
     private mutating func dropOldestChunk() {
@@ -114,20 +173,23 @@ extension EventLog.Chunk {
     /// increasing ids.
     fileprivate init(checking bytes: ArraySlice<UInt8>) throws(DecodeError) {
         var reader = ByteReader(bytes)
-        var first: EventID?
+        var first: SessionEvent?
+        var latest = MachineTime.zero
         var last = EventID.zero
         var digest: UInt64 = 0
         while !reader.isAtEnd {
             let start = bytes.endIndex - reader.remaining
             let event = try SessionEvent(from: &reader, after: last.index)
             guard first == nil || last < event.id else { throw .invalid("events out of order") }
-            first = first ?? event.id
+            if first == nil { first = event }
+            latest = max(latest, event.time)
             let eventBytes = bytes[start..<bytes.endIndex - reader.remaining]
             digest &+= eventBytes.withUnsafeBytes { DigestFunction.contribution($0) }
             last = event.id
         }
         guard let first else { throw .invalid("a chunk without events") }
-        self.init(firstID: first, lastID: last, bytes: Array(bytes), digest: digest)
+        self.init(firstID: first.id, lastID: last, bytes: Array(bytes), firstTime: first.time)
+        (self.digest, latestTime) = (digest, latest)
     }
 }
 

@@ -50,6 +50,11 @@ package struct SessionEvent: Equatable, Sendable {
         case limitReached = 7
         /// `reason` is how the session ended.
         case usedAfterEnd = 8
+        /// `reason` is the place's label, as for `twoPlaces`; see `Places`.
+        case moved = 9
+        case twoPlaces = 10
+        /// `reason` is the name of the device.
+        case newDevice = 11
 
         // Administrative changes. The subject is the name of the changed item.
         /// `reason` is the role, as for `roleChanged`.
@@ -73,6 +78,8 @@ package struct SessionEvent: Equatable, Sendable {
         /// The subject is the rule's prefix, and `reason` has its settings.
         case sessionKeysAdded = 45
         case sessionKeysRemoved = 46
+        /// SESSION FORGET has ended `count` sessions. This event is in the group of its subject.
+        case forgotten = 47
 
         // Requests that a node refused, `count` times in about a minute. The subject is the node.
         /// Wrong names or passwords.

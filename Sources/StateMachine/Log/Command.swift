@@ -64,8 +64,10 @@ package enum Command: Equatable, Sendable {
     indirect case forwarded(Command, ForwardID)
     /// Applies the command, unless it could add more than so many bytes. Requires level 4.
     indirect case limited(Command, Int)
-    /// This and the next two cases require level 4.
+    /// This and the next four cases require level 4.
     indirect case bind(BindSession)
+    case visit([Visit])
+    indirect case forget(ForgetSubject)
     indirect case sessionKeys(SessionKeyChange)
     /// Frees the oldest marks of session keys, and the oldest events, beyond these sizes.
     indirect case trim(markBytes: Int, eventBytes: Int)
@@ -86,7 +88,7 @@ extension Command {
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
             .challenge, .prove, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
             .raiseLevel, .keepTogether,
-            .audited, .report, .sessionKeys, .trim:
+            .audited, .report, .sessionKeys, .trim, .visit, .forget:
             false
         }
     }
@@ -103,9 +105,9 @@ extension Command {
         case .rotate(let rotate): rotate.level
         case .revoke(let revoke): revoke.level
         case .setPolicy(let policy): policy.level
-        case .refresh(let refresh): refresh.knownIssue == nil ? .third : .fourth
+        case .refresh(let refresh): refresh.level
         case .user(.password), .firstUse, .handOver, .adopt, .changeSubject, .keepTogether: .third
-        case .bind, .limited, .sessionKeys, .trim: .fourth
+        case .bind, .limited, .sessionKeys, .trim, .visit, .forget: .fourth
         case .user, .report: .second
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
@@ -144,6 +146,8 @@ enum CommandTag: UInt8 {
     case adopt = 24
     case changeSubject = 25
     case bind = 26
+    case visit = 27
+    case forget = 28
     case call = 38
     case transaction = 39
     case script = 40
@@ -176,6 +180,8 @@ extension Command {
             writer.write(fields.level == .first ? .rotate : .rotate3, fields.encode)
         case .refresh(let fields): writer.write(.refresh, fields.encode)
         case .bind(let fields): writer.write(.bind, fields.encode)
+        case .forget(let fields): writer.write(.forget, fields.encode)
+        case .visit(let visits): writer.write(.visit, visits) { $1.encode(into: &$0) }
         case .handOver(let fields): writer.write(.handOver, fields.encode)
         case .adopt(let fields): writer.write(.adopt, fields.encode)
         case .changeSubject(let fields): writer.write(.changeSubject, fields.encode)
@@ -273,6 +279,11 @@ extension Command {
             self = .firstUse(
                 try reader.readList(limit: Limits.handlesPerTouch, bytesMin: 32, FirstUse.init)
             )
+        case .visit:
+            self = .visit(
+                try reader.readList(limit: Limits.handlesPerTouch, bytesMin: 18, Visit.init)
+            )
+        case .forget: self = .forget(try .init(from: &reader))
         case .report: self = .report(try reader.readReport())
         case .time: self = .time
         case .raiseLevel: self = .raiseLevel(ClusterLevel(rawValue: try reader.readUInt8()))

@@ -23,6 +23,11 @@ extension FieldWriter {
         write(digest.word1)
     }
 
+    mutating func write(_ first: FirstToken) {
+        write(first.family)
+        write(first.token)
+    }
+
     mutating func write(_ seed: Seed) {
         write(seed.high)
         write(seed.low)
@@ -109,6 +114,14 @@ extension ByteReader {
 
     mutating func readShortDigest() throws(DecodeError) -> ShortDigest {
         ShortDigest(SecretDigest(try readUInt64(), try readUInt64(), 0, 0))
+    }
+
+    mutating func readFirstToken() throws(DecodeError) -> FirstToken {
+        try FirstToken(family: readShortDigest(), token: readShortDigest())
+    }
+
+    mutating func readPlace() throws(DecodeError) -> [UInt8] {
+        Array(try readLengthPrefixed(limit: Limits.placeBytes))
     }
 
     mutating func readSeed() throws(DecodeError) -> Seed {

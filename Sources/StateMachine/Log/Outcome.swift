@@ -104,7 +104,7 @@ package enum Refusal: Equatable, Sendable {
     case pairPending(MachineTime)
     /// The refresh would count as a theft, and its client has asked to be warned.
     case tokenOutdated
-    /// The session is not a new, plain one.
+    /// The session is not new, or its login has not asked for a binding.
     case notBindable
     /// `Limits.subjectChangeBytes` is reached.
     case tooManyToChange
@@ -140,6 +140,8 @@ package struct SessionInfo: Equatable, Sendable {
     /// When the id ends, if the session has refresh tokens.
     package var idExpiresAt: MachineTime?
     package var origin: IDOrigin?
+    /// After a login with a device id.
+    package var device: LoginDevice?
     /// After a refresh: when the id was issued, and how long it lasts from now.
     package var issuedAt: MachineTime?
     package var idExpiresIn = Milliseconds.zero

@@ -32,6 +32,8 @@ package struct SessionPolicy: Equatable, Sendable {
     /// have no effect.
     package var tombstoneRetention = Milliseconds.zero
     package var binding = Binding()
+    /// Whether sessions remember where they are used (`Places`).
+    package var hasPlaces = false
 
     /// The action when a rotated id or an old refresh token is used: either somebody copied it, or
     /// its holder never received the new one.
@@ -77,7 +79,9 @@ extension EndPolicy {
 }
 
 extension SessionPolicy {
-    var level: ClusterLevel { countsOwnSessions ? .fourth : idLifetime == nil ? .first : .third }
+    var level: ClusterLevel {
+        countsOwnSessions || hasPlaces ? .fourth : idLifetime == nil ? .first : .third
+    }
 
     /// Whether this policy supersedes `other`. Equal revisions are ordered by their encoded bytes,
     /// so that all groups resolve concurrent updates the same way.
@@ -156,8 +160,9 @@ extension SessionPolicy {
         writer.write(cap)
         writer.write(rotateAfter)
         writer.write(grace)
+        let switches: UInt8 = (countsOwnSessions ? 4 : 0) | (hasPlaces ? 8 : 0)
         // The second bit announces the lifetime of ids, which needs cluster level 3.
-        writer.write(reuse.rawValue | (idLifetime == nil ? 0 : 2) | (countsOwnSessions ? 4 : 0))
+        writer.write(reuse.rawValue | (idLifetime == nil ? 0 : 2) | switches)
         if let idLifetime { writer.writeVarint(idLifetime.count) }
         writer.writeVarint(tombstoneRetention.count)
         writer.write(binding.ipv4Bits)
@@ -178,9 +183,9 @@ extension SessionPolicy {
         rotateAfter = try reader.readOptionalDuration()
         grace = try reader.readOptionalDuration()
         let flags = try reader.readUInt8()
-        guard flags < 8 else { throw .unknownTag(flags) }
+        guard flags < 16 else { throw .unknownTag(flags) }
         reuse = flags & 1 == 0 ? .report : .end
-        countsOwnSessions = flags & 4 != 0
+        (countsOwnSessions, hasPlaces) = (flags & 4 != 0, flags & 8 != 0)
         if flags & 2 != 0 { idLifetime = Milliseconds(try reader.readVarint()) }
         tombstoneRetention = Milliseconds(try reader.readVarint())
         binding.ipv4Bits = try reader.readUInt8()

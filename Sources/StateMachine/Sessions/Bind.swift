@@ -4,7 +4,8 @@
 // A browser does not repeat a registration whose reply is lost. So the login's id stays valid until
 // the new pair is used (`FirstUse`).
 //
-// It must never work twice, or late: a thief would bind a copied id to another key.
+// It must never work twice, late or unasked: a thief would bind a copied id to another key. A thief
+// may still be the first, so a logout with the login's id ends the session at any time.
 
 package import Bytes
 import Keyspace
@@ -38,15 +39,14 @@ extension BindSession {
         writer.write(digest)
         writer.write(key)
         writer.write(nextID)
-        writer.write(token.family)
-        writer.write(token.token)
+        writer.write(token)
         writer.write(seed)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         (handle, digest) = (try reader.readHandle(), try reader.readDigest())
         (key, nextID) = (try reader.readDigest(), try reader.readDigest())
-        token = try FirstToken(family: reader.readShortDigest(), token: reader.readShortDigest())
+        token = try reader.readFirstToken()
         seed = try reader.readSeed()
     }
 }
@@ -70,7 +70,7 @@ extension StateMachine {
         }
         let session = SessionView(payload: payload)
         if isRetry(bind, of: session) { return refreshed(session) }
-        guard !session.hasRefreshTokens, session.bindingRecord.key == nil, session.rotations == 0,
+        guard !session.hasRefreshTokens, session.tail.loginID != nil,
             time.duration(since: session.createdAt) < Limits.bindWindow
         else { return .refused(.notBindable) }
         var tail = session.tail

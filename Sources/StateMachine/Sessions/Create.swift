@@ -34,6 +34,12 @@ package struct CreateSession: Equatable, Sendable {
     package var awaitsGuest = false
     /// Whether each refresh needs a proof of `key`.
     package var needsProof = false
+    /// Whether SESSION BIND may follow.
+    package var isBindable = false
+    /// The label of the client's place.
+    package var place: [UInt8]?
+    /// A digest of the device's id and the subject.
+    package var deviceID: UInt64?
 
     package init(
         handle: SessionHandle,
@@ -72,12 +78,15 @@ package enum SubjectCap: Equatable, Sendable {
 
 extension CreateSession {
     var level: ClusterLevel {
-        needsProof ? .fourth : seed == nil && refresh == nil && !awaitsGuest ? .first : .third
+        if needsProof || isBindable || place != nil || deviceID != nil { return .fourth }
+        return seed == nil && refresh == nil && !awaitsGuest ? .first : .third
     }
 
     /// At least the size of the command, and of the session's record without its tail. The numbers,
     /// digests and lengths of either take about 200 bytes, and the two lengths of a field up to 5.
-    var encodedBytesMax: Int { 256 + SessionLayout.variableBytes(of: self) + 8 * fields.count }
+    var encodedBytesMax: Int {
+        272 + Limits.placeBytes + SessionLayout.variableBytes(of: self) + 8 * fields.count
+    }
 
     func encode(into writer: inout ByteWriter) {
         ScratchWriter.with(capacity: encodedBytesMax) { scratch in
@@ -103,11 +112,12 @@ extension CreateSession {
         writer.write(fields)
         guard level >= .third else { return }
         writer.writeOptional(seed) { $0.write($1) }
-        writer.writeOptional(refresh) {
-            $0.write($1.family)
-            $0.write($1.token)
-        }
-        writer.write(UInt8((awaitsGuest ? 1 : 0) | (needsProof ? 2 : 0)))
+        writer.writeOptional(refresh) { $0.write($1) }
+        let switches: UInt8 = (awaitsGuest ? 1 : 0) | (needsProof ? 2 : 0) | (isBindable ? 4 : 0)
+        let parts: UInt8 = (place == nil ? 0 : 8) | (deviceID == nil ? 0 : 16)
+        writer.write(switches | parts)
+        if let place { writer.writeLengthPrefixed(place[...]) }
+        if let deviceID { writer.write(deviceID) }
     }
 
     init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
@@ -127,15 +137,13 @@ extension CreateSession {
         fields = try reader.readFields()
         guard level >= .third else { return }
         seed = try reader.readFlag() ? try reader.readSeed() : nil
-        if try reader.readFlag() {
-            refresh = FirstToken(
-                family: try reader.readShortDigest(),
-                token: try reader.readShortDigest()
-            )
-        }
+        refresh = try reader.readFlag() ? try reader.readFirstToken() : nil
         let flags = try reader.readUInt8()
-        guard flags < 4 else { throw .unknownTag(flags) }
+        guard flags < 32 else { throw .unknownTag(flags) }
         (awaitsGuest, needsProof) = (flags & 1 != 0, flags & 2 != 0)
+        isBindable = flags & 4 != 0
+        if flags & 8 != 0 { place = try reader.readPlace() }
+        if flags & 16 != 0 { deviceID = try reader.readUInt64() }
     }
 }
 
@@ -163,7 +171,7 @@ extension StateMachine {
             recordEvent(.limitReached, create)
             return .limitReached
         }
-        let view = SessionLayout.session(
+        var view = SessionLayout.session(
             of: create,
             under: policy,
             at: time,
@@ -176,7 +184,8 @@ extension StateMachine {
         nextSequence += 1
         counters.created &+= 1
         recordEvent(.created, create)
-        return .created(info(of: view), evicted: evicted)
+        if let device = create.deviceID { view = recognizeDevice(device, of: record) }
+        return .created(loginInfo(of: view), evicted: evicted)
     }
 
     /// Returns the result of a create whose handle is in use: by the first attempt of the same
@@ -191,7 +200,13 @@ extension StateMachine {
         }
         let view = SessionView(payload: payload)
         guard view.subject == create.subject else { return .handleTaken }
-        return .created(info(of: view), evicted: 0)
+        return .created(loginInfo(of: view), evicted: 0)
+    }
+
+    private func loginInfo(of session: SessionView) -> SessionInfo {
+        var info = info(of: session)
+        info.device = session.loginDevice
+        return info
     }
 
     /// Describes a session to the request that has issued its id, or to a retry. The seed is

@@ -103,6 +103,7 @@ extension StateMachine {
         event.ip = misuse.ip
         let live = tombstone.link == nil ? nil : liveSession(of: misuse.handle)
         if let live { event.subject = SessionView(payload: records.payload(live)).subject }
+        if live == nil, level >= .fourth { event.subject = events.subject(of: tombstone) }
         events.append(event)
         guard let live, policy(of: SessionView(payload: records.payload(live))).reuse == .end
         else { return }

@@ -1,5 +1,5 @@
 // SESSION REFRESH. A session with refresh tokens has a short-lived id, and a token that gets the
-// next pair of id and token (RFC 9700 4.14). Its handle and the size of its record never change.
+// next pair of id and token (RFC 9700 4.14). Its handle stays, and its record does not grow.
 //
 // All tokens of a session share one part, the family. So a token of the family that is neither the
 // current nor the previous one is known to be old, without a record for each.
@@ -44,9 +44,12 @@ package struct RefreshSession: Equatable, Sendable {
     package var methods: ArraySlice<UInt8>?
     /// Whether the client may have given the request up.
     package var isTentative = false
-    /// When the newest pair that the client knows was issued. Requires level 4.
+    /// When the newest pair that the client knows was issued.
     package var knownIssue: MachineTime?
+    /// The label of the client's place.
+    package var place: [UInt8]?
 
+    var level: ClusterLevel { knownIssue == nil && place == nil ? .third : .fourth }
     var isLogin: Bool { assurance != nil || methods != nil }
 
     /// Returns why this request must not yet end the session or its newest pair.
@@ -81,8 +84,10 @@ extension RefreshSession {
         writer.writeOptional(key) { $0.write($1) }
         writer.writeOptional(assurance) { $0.write($1) }
         writer.writeOptional(methods) { $0.writeLengthPrefixed($1) }
-        writer.write(UInt8((isTentative ? 1 : 0) | (knownIssue == nil ? 0 : 2)))
+        let parts: UInt8 = (knownIssue == nil ? 0 : 2) | (place == nil ? 0 : 4)
+        writer.write(parts | (isTentative ? 1 : 0))
         if let knownIssue { writer.writeVarint(knownIssue.millisecondsSince1970) }
+        if let place { writer.writeLengthPrefixed(place[...]) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -99,9 +104,10 @@ extension RefreshSession {
         assurance = try reader.readFlag() ? try reader.readUInt8() : nil
         methods = try reader.readOptionalLabel()
         let flags = try reader.readUInt8()
-        guard flags < 4 else { throw .unknownTag(flags) }
+        guard flags < 8 else { throw .unknownTag(flags) }
         isTentative = flags & 1 != 0
         if flags & 2 != 0 { knownIssue = try reader.readTime() }
+        if flags & 4 != 0 { place = try reader.readPlace() }
     }
 }
 
@@ -178,7 +184,8 @@ extension StateMachine {
         let next = withNewPair(session, tokens, by: refresh, isRepeat: isRepeat)
         // A new address, user agent or list of methods may push the session over its size limit.
         guard next.isWithinSizeLimit else { return .refused(.tooLarge) }
-        store(retainingAgent(of: next), in: record)
+        store(retainingAgent(of: noting(refresh, in: next)), in: record)
+        if refresh.assurance != nil { raiseDevice(of: next) }
         agents.release(of: session, in: &keyspace)
         if refresh.key != nil {
             _ = changeBinding(of: record) { binding, time in

@@ -183,11 +183,13 @@ extension StateMachine {
             view = view.with(tail)
         }
         let link = link(from: old, by: rotate)
+        if rotate.isLogin { view = view.afterStepUp(from: rotate.client?.ip) }
         view = retainingAgent(of: view)
         end(record, .rotated(link))
         let new = records.insert(view.payload, deadline: view.timer)
         sessions.insert(new, hash: successorHash)
         subjects.append(new, subject: view.subject, hash: hash(view.subject), in: records)
+        if rotate.assurance != nil { raiseDevice(of: view) }
         nextSequence += 1
         counters.rotated &+= 1
         return .rotated(
@@ -213,13 +215,14 @@ extension StateMachine {
         let seed = rotate.seed.map {
             KeptSeed(seed: $0, until: time.advanced(by: Limits.retryWindow))
         }
+        let tail = old.tail
         return SessionLayout.reissued(
             old,
             as: id,
             at: time,
             login,
             rotate.client,
-            SessionTail(seed: seed)
+            SessionTail(device: tail.device, places: tail.places, seed: seed)
         )
     }
 

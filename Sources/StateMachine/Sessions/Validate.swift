@@ -17,6 +17,8 @@ package struct ValidateSession: Sendable {
     package var purpose: ValidatePurpose
     /// The client that presented the id.
     package var client: ClientInfo
+    /// The label of its place.
+    package var place: [UInt8]?
     /// Whether the client may have given the request up (`Dispatcher+Presence`).
     package var isTentative: Bool
 
@@ -25,9 +27,10 @@ package struct ValidateSession: Sendable {
         digest: SecretDigest,
         purpose: ValidatePurpose,
         client: ClientInfo = ClientInfo(),
+        place: [UInt8]? = nil,
         isTentative: Bool = false
     ) {
-        (self.client, self.isTentative) = (client, isTentative)
+        (self.client, self.place, self.isTentative) = (client, place, isTentative)
         (self.handle, self.digest, self.purpose) = (handle, digest, purpose)
     }
 
@@ -149,7 +152,10 @@ extension StateMachine {
             validation.mustBeLogged = true
         }
         let mismatch = binding.mismatch(of: view, agent: agent(of: view), request.client, at: time)
-        guard !mismatch.isEmpty else { return validation }
+        guard !mismatch.isEmpty else {
+            if policy.hasPlaces { validation.addPlace(of: request, view, now) }
+            return validation
+        }
         let report =
             view.isReportDue(at: now)
             ? request.misuse(.mismatch(mismatch)) : FollowUp.answer
@@ -162,6 +168,7 @@ extension StateMachine {
             {
                 validation.followUp = report
             }
+            if policy.hasPlaces { validation.addPlace(of: request, view, now) }
         } else {
             validation.status = .mismatch(view, mismatch, binding.action)
             validation.mustBeLogged = false
@@ -190,6 +197,10 @@ extension StateMachine {
             validation.mustBeLogged = true
         }
         validation.oldIDLogin = end.login
+        // A step-up clears an alert only for the new id.
+        if policy(of: session).hasPlaces, let alert = session.placeAlert(since: end.login.at) {
+            validation.placeAlert = alert
+        }
         validation.validUntil = min(validation.validUntil ?? .latest, end.graceEndsAt)
         return validation
     }
@@ -229,8 +240,21 @@ package struct Validation: Sendable {
     package var canRefresh = false
     /// Whether the request is tentative, and would count as the reuse of a rotated id.
     package var isUnconfirmed = false
+    package var placeAlert: PlaceAlert?
 
     package static var unknown: Validation { Validation(status: .unknown, followUp: .answer) }
+
+    @inline(__always)
+    fileprivate mutating func addPlace(
+        of request: ValidateSession,
+        _ view: SessionView,
+        _ now: MachineTime
+    ) {
+        let check = view.checkPlace(label: request.place, ip: request.client.ip, at: now)
+        placeAlert = check.alert
+        guard check.isVisitDue, request.purpose == .use, followUp != .logTime else { return }
+        followUp = .logVisit(and: followUp)
+    }
 }
 
 /// The status of a presented session id.
@@ -259,4 +283,6 @@ package enum FollowUp: Equatable, Sendable {
     case logTime
     /// Log the misuse of the id, then reply.
     case logMisuse(Misuse)
+    /// Log a `Visit`, besides any of the above except the time.
+    indirect case logVisit(and: FollowUp)
 }

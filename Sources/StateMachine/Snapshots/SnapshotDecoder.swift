@@ -187,7 +187,10 @@ package struct SnapshotDecoder: Sendable {
             machine.isTogether = try body.readFlag()
             try machine.keyspace.restoreWords(from: &body, slots: announcedRecordCount)
         }
-        if clusterLevel >= .fourth { try machine.keyspace.sessionKeys.restoreHeader(from: &body) }
+        if clusterLevel >= .fourth {
+            machine.signals = try Signals(from: &body)
+            try machine.keyspace.sessionKeys.restoreHeader(from: &body)
+        }
         try body.expectEnd()
         self.machine = machine
     }
@@ -300,6 +303,14 @@ extension StateMachine {
             }
             records.restore((payload, nil))
             try agents.restore(record, in: keyspace)
+            return nil
+        case .devices:
+            let known = try KnownDevices(payload)
+            guard level >= .fourth, known.deadline == deadline,
+                devicesRecord(of: known.subject) == nil
+            else { throw .invalid("malformed devices") }
+            records.restore((payload, deadline))
+            deviceIndex.insert(record, hash: hash(known.subject))
             return nil
         case .session:
             guard SessionLayout.isWellFormedSession(payload) else {

@@ -71,6 +71,7 @@ package struct SnapshotEncoder: Sendable {
             body.write(machine.isTogether)
             for word in machine.keyspace.words { body.writeVarint(word) }
         }
+        if machine.level >= .fourth { for word in machine.signals.words { body.writeVarint(word) } }
         machine.keyspace.sessionKeys.encodeHeader(into: &body)
         stage = .records
     }

@@ -14,7 +14,7 @@ extension ClientRequest {
     func request(at machine: StateMachine) -> Request {
         guard machine.level >= .third, case .key(let key, _, let bytes) = work, key % 3 != 0,
             case .write(.call(let call)) = work.request
-        else { return request }
+        else { return request(at: machine.level) }
         let calls = [call] + Self.companions(of: key, attempt: attempt, bytes: bytes)
         let command: Command
         do {

@@ -48,9 +48,26 @@ struct ClientRequest {
     /// When it was last submitted to the replica.
     var submittedAt: UInt64 = 0
 
-    var request: Request {
-        guard let forwardID, case .write(let command) = work.request else { return work.request }
+    func request(at level: ClusterLevel) -> Request {
+        let request = level >= .fourth ? requestWithPlaces : work.request
+        guard let forwardID, case .write(let command) = request else { return request }
         return .write(.forwarded(command, forwardID))
+    }
+
+    /// Clients share their sessions, so those move. None of this may change a checked reply.
+    private var requestWithPlaces: Request {
+        let place = Array("place \(client % 5)".utf8)
+        switch work.request {
+        case .validate(var proof):
+            proof.place = place
+            return .validate(proof)
+        case .write(.create(var create)):
+            (create.place, create.deviceID) = (place, UInt64(client))
+            return .write(.create(create))
+        case .write(.revokeAll(let revoke)) where revoke.except == nil && client.isMultiple(of: 2):
+            return .write(.forget(ForgetSubject(subject: revoke.subject)))
+        case let request: return request
+        }
     }
 }
 
@@ -126,7 +143,8 @@ extension Work {
     static func initialStateMachine() -> StateMachine {
         var machine = StateMachine(seed: HashSeed(low: 0x686f_6c64, high: 0x6661_7374))
         for subject in 0..<subjectsMax {
-            let policy = SessionPolicy(name: name(ofSubject: subject), revision: 1)
+            var policy = SessionPolicy(name: name(ofSubject: subject), revision: 1)
+            policy.hasPlaces = subject.isMultiple(of: 2)
             precondition(machine.apply(.setPolicy(policy)) == .ok)
         }
         for phone in 0..<2 {

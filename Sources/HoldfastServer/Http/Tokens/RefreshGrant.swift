@@ -107,7 +107,8 @@ struct Revocation: TokenRequest {
     var command: [[UInt8]] { .words("SESSION", "REVOKE") + [token] }
 
     init(_ request: HttpRequest) throws(HttpReply) {
-        token = try OAuthForm(request).require("token")
+        let text = try OAuthForm(request).require("token")
+        token = RefreshSecret(parsingCookie: text)?.ascii ?? text
     }
 
     func reply(to result: RESPValue) -> HttpReply {

@@ -163,7 +163,3 @@ extension HttpReply: Error {
         )
     }
 }
-
-extension [[UInt8]] {
-    static func words(_ words: String...) -> Self { words.map { [UInt8]($0.utf8) } }
-}

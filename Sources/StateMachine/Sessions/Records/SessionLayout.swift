@@ -114,6 +114,8 @@ enum SessionLayout {
         }
         guard create.level > .first else { return SessionView(payload: head) }
         var tail = SessionTail(awaitsGuest: create.awaitsGuest)
+        if create.isBindable { tail.loginID = ShortDigest(create.digest) }
+        if policy.hasPlaces { tail.places = create.place.map { .label($0[...]) } }
         tail.seed = create.seed.map {
             KeptSeed(seed: $0, until: now.advanced(by: Limits.retryWindow))
         }

@@ -5,6 +5,9 @@
 //       0  guest           nothing: the flag alone
 //       1  oldest id       handle 16
 //       2  earlier login   level 1 | time 8 | length-prefixed methods
+//       7  login's id      digest 16; this and the next two from level 4 on
+//       6  device          digest 8 | status 1 | level 1
+//       5  places          all up to the next part: `PlacesPart`
 //       3  refresh tokens  family 16 | current 16 | previous 16 | previous id 16 | end of the id 4
 //                          | end of the previous id 4 | flags 1
 //       4  seed            seed 16 | end 4
@@ -23,6 +26,10 @@ struct SessionTail: Equatable {
     var oldest: SessionHandle?
     /// The login of the previous refresh token, while that token is usable after a new login.
     var earlierLogin: Login?
+    /// The id of a login that has asked for a binding. It can always log out (`Bind.swift`).
+    var loginID: ShortDigest?
+    var device: LoginDevice?
+    var places: PlacesPart?
     var tokens: RefreshTokens?
     var seed: KeptSeed?
 
@@ -32,6 +39,9 @@ struct SessionTail: Equatable {
         case earlierLogin = 4
         case tokens = 8
         case seed = 16
+        case places = 32
+        case device = 64
+        case loginID = 128
     }
 
     fileprivate static let tokensBytes = 73
@@ -72,6 +82,15 @@ extension SessionView {
     }
 
     var hasRefreshTokens: Bool { has(.tokens) }
+
+    var loginDevice: LoginDevice? { has(.device) ? tail.device : nil }
+
+    /// The offset after the `PlacesPart`, if there is one.
+    var placesEnd: Int? { has(.places) ? payload.count - fixedPartsBytes : nil }
+
+    private var fixedPartsBytes: Int {
+        (has(.tokens) ? SessionTail.tokensBytes : 0) + (has(.seed) ? SessionTail.seedBytes : 0)
+    }
 
     /// Whether a use of the id restarts the idle timeout. For a phone only a refresh does.
     var countsUses: Bool { tokens?.isForBrowser ?? true }
@@ -130,6 +149,18 @@ extension SessionView {
             writer.write(login.at.millisecondsSince1970)
             writer.writeLengthPrefixed(login.methods ?? [])
         }
+        if let id = tail.loginID {
+            flags |= SessionTail.Part.loginID.rawValue
+            writer.write(id)
+        }
+        if let device = tail.device {
+            flags |= SessionTail.Part.device.rawValue
+            device.encode(into: &writer)
+        }
+        if let places = tail.places {
+            flags |= SessionTail.Part.places.rawValue
+            places.encode(into: &writer)
+        }
         if let tokens = tail.tokens {
             flags |= SessionTail.Part.tokens.rawValue
             writer.write(tokens.family)
@@ -155,7 +186,7 @@ extension SessionView {
 
     func readTail(_ reader: inout ByteReader) throws(DecodeError) -> SessionTail {
         let flags = payload[SessionLayout.flags]
-        guard flags < 32, has(.seed) || !has(.tokens) else { throw .unknownTag(flags) }
+        guard has(.seed) || !has(.tokens) else { throw .unknownTag(flags) }
         var tail = SessionTail(awaitsGuest: has(.guest))
         if has(.oldest) { tail.oldest = try reader.readHandle() }
         if has(.earlierLogin) {
@@ -163,6 +194,13 @@ extension SessionView {
                 assurance: try reader.readUInt8(),
                 at: try MachineTime(checking: try reader.readUInt64()),
                 methods: try reader.readLengthPrefixed(limit: Limits.labelBytes)
+            )
+        }
+        if has(.loginID) { tail.loginID = try reader.readShortDigest() }
+        if has(.device) { tail.device = try LoginDevice(from: &reader) }
+        if has(.places) {
+            tail.places = try PlacesPart(
+                reader.readBytes(count: reader.remaining - fixedPartsBytes)
             )
         }
         if has(.tokens) { tail.tokens = try readTokens(&reader) }

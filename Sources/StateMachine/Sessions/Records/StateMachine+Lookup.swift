@@ -70,8 +70,13 @@ extension StateMachine {
     package func isGenuine(_ digest: SecretDigest, for handle: SessionHandle) -> Bool {
         guard let record = storedRecord(handle, hash: hash(handle)) else { return false }
         let payload = records.payload(record)
-        return Self.isID(digest, of: payload)
+        return Self.isID(digest, of: payload) || isLoginID(digest, of: handle)
             || Self.tokens(of: payload)?.family == ShortDigest(digest)
+    }
+
+    /// Whether `digest` is that of the id which a live session had before its binding.
+    func isLoginID(_ digest: SecretDigest, of handle: SessionHandle) -> Bool {
+        session(handle)?.tail.loginID == ShortDigest(digest)
     }
 
     private static func tokens(of payload: [UInt8]) -> (

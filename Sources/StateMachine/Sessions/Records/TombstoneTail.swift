@@ -73,7 +73,7 @@ extension TombstoneView {
         return writer.bytes
     }
 
-    private var endingStart: Int {
+    var endingStart: Int {
         var reader = ByteReader(payload[SessionLayout.note...])
         _ = try? reader.readLengthPrefixed(limit: payload.count)
         _ = try? reader.readLengthPrefixed(limit: payload.count)

@@ -1,0 +1,123 @@
+// Searches the event log. It has no index, which every login would pay for: a search reads the
+// outline of each event, and decodes only those that match.
+
+import Bytes
+import Keyspace
+
+/// What a search can ask of an encoded event. The texts are valid only during that call.
+struct EventOutline {
+    let kind: SessionEvent.Kind
+    let handle: SessionHandle?
+    let hasAddress: Bool
+    let reason: UnsafeRawBufferPointer
+    fileprivate let subject: UnsafeRawBufferPointer
+
+    func isSessionEvent(of expected: ArraySlice<UInt8>) -> Bool {
+        kind.isSessionEvent && subject.count == expected.count
+            && expected.withUnsafeBytes { $0.bytes.isEqual(to: subject.bytes) }
+    }
+}
+
+extension EventLog.Chunk {
+    /// Returns the offset of each matching event, and the log index of the event before it.
+    fileprivate func find(_ matches: (EventOutline) -> Bool) -> [(offset: Int, after: UInt64)] {
+        var found: [(offset: Int, after: UInt64)] = []
+        // The bytes were written here, or checked when a snapshot was read.
+        bytes.withUnsafeBytes { bytes in
+            var (offset, index): (Int, UInt64) = (0, 0)
+            @discardableResult func number() -> UInt64 {
+                var (value, shift): (UInt64, UInt64) = (0, 0)
+                repeat {
+                    value |= UInt64(bytes[offset] & 0x7f) &<< shift
+                    (offset, shift) = (offset + 1, shift + 7)
+                } while bytes[offset - 1] >= 0x80
+                return value
+            }
+            @discardableResult func take(_ count: UInt64) -> UnsafeRawBufferPointer {
+                offset += Int(count)
+                return UnsafeRawBufferPointer(rebasing: bytes[offset - Int(count)..<offset])
+            }
+            while offset < bytes.count {
+                let start = (offset: offset, after: index)
+                index += number()
+                number()  // ordinal
+                guard let kind = SessionEvent.Kind(rawValue: take(1)[0]) else { return }
+                number()  // time
+                var handle: SessionHandle?
+                if kind.isSessionEvent {
+                    let words = take(16)
+                    handle = SessionHandle(
+                        high: words.bytes.word(at: 0),
+                        low: words.bytes.word(at: 8)
+                    )
+                } else {
+                    number()  // count
+                }
+                let subject = take(number())
+                let reason = take(number())
+                take(number())  // actor
+                let hasAddress = !take(number()).isEmpty
+                if kind.isSessionEvent { take(16 * number()) }  // successor
+                if matches(
+                    .init(
+                        kind: kind,
+                        handle: handle,
+                        hasAddress: hasAddress,
+                        reason: reason,
+                        subject: subject
+                    )
+                ) {
+                    found.append(start)
+                }
+            }
+        }
+        return found
+    }
+
+    /// Returns the matching events, newest first.
+    fileprivate func events(where matches: (EventOutline) -> Bool) -> [SessionEvent] {
+        find(matches).reversed().compactMap {
+            var reader = ByteReader(bytes[$0.offset...])
+            return try? SessionEvent(from: &reader, after: $0.after)
+        }
+    }
+}
+
+extension EventLog {
+    /// The work of a search, and of changing each event of some chunks together with a tombstone.
+    static func steps(searching bytes: Int, changing chunks: Int = 0) -> Int {
+        bytes + chunks * 256 * Steps.record
+    }
+
+    func newest(_ limit: Int, where matches: (EventOutline) -> Bool) -> [SessionEvent] {
+        var found: [SessionEvent] = []
+        for chunk in chunks.reversed() where found.count < limit {
+            found += chunk.events(where: matches).prefix(limit - found.count)
+        }
+        return found
+    }
+
+    /// Returns the numbers of the chunks that have an event of the subject, or an address without
+    /// a subject.
+    func chunksToErase(for subject: ArraySlice<UInt8>) -> [Int] {
+        chunks.indices.filter { number in
+            !chunks[number].find {
+                $0.isSessionEvent(of: subject) || $0.hasAddress && $0.isSessionEvent(of: [])
+            }.isEmpty
+        }
+    }
+
+    /// Returns the subject of an ended session from the event of its end; empty if that is gone,
+    /// or is far among those of the same time.
+    func subject(of tombstone: TombstoneView) -> ArraySlice<UInt8> {
+        let (handle, time) = (tombstone.handle, tombstone.endedAt)
+        guard let first = chunks.firstIndex(where: { $0.latestTime >= time }) else { return [] }
+        for chunk in chunks[first...].prefix(Limits.chunksPerLookup) {
+            // A copy: a slice would make the next append copy the chunk.
+            if let event = chunk.events(where: { $0.handle == handle }).first {
+                return Array(event.subject)[...]
+            }
+        }
+        return []
+    }
+}

@@ -1,0 +1,20 @@
+// Counts the events of places, devices and erasure. Replicated like `Counters`, from level 4 on.
+
+import Bytes
+
+package struct Signals: Equatable, Sendable {
+    package internal(set) var moved: UInt64 = 0
+    package internal(set) var twoPlaces: UInt64 = 0
+    package internal(set) var newDevices: UInt64 = 0
+    package internal(set) var forgotten: UInt64 = 0
+
+    /// In the order of the snapshot header.
+    var words: [UInt64] { [moved, twoPlaces, newDevices, forgotten] }
+
+    package init() {}
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        (moved, twoPlaces) = try (reader.readVarint(), reader.readVarint())
+        (newDevices, forgotten) = try (reader.readVarint(), reader.readVarint())
+    }
+}

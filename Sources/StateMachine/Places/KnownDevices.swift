@@ -1,0 +1,169 @@
+// Remembers the devices from which a subject has logged in, from cluster level 4 on. One record
+// for each subject, which expires with its last device:
+//
+//     kind 1 | subject | n | n x (digest 8 | last login | level 1 | is known 1)
+//
+// A thief with the password must not gain by trying twice. So a login learns the level that its
+// device had reached before. And once a subject has used a second factor, a further device stays
+// new until it does too.
+
+import Bytes
+import Keyspace
+
+/// What a login has learned about its device. The session keeps it for retries and step-ups.
+package struct LoginDevice: Equatable, Sendable {
+    package enum Status: UInt8, Sendable {
+        case first, known, new
+    }
+
+    var digest: UInt64
+    package var status: Status
+    /// The highest level of the device's earlier logins.
+    package var assurance: UInt8
+}
+
+extension LoginDevice {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(digest)
+        writer.write(status.rawValue)
+        writer.write(assurance)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        (digest, status) = try (reader.readUInt64(), reader.readEnum(Status.self))
+        assurance = try reader.readUInt8()
+    }
+}
+
+struct KnownDevices {
+    private struct Device {
+        var digest: UInt64
+        var loggedInAt = MachineTime.zero
+        var assurance: UInt8 = 0
+        var isKnown = false
+    }
+
+    /// What a login can add, besides the subject: the record, the session's part and an event.
+    static let addedBytesMax = 256
+    private static let secondFactor: UInt8 = 2
+
+    let subject: ArraySlice<UInt8>
+    /// The latest last.
+    private var devices: [Device] = []
+
+    fileprivate init(subject: ArraySlice<UInt8>) { self.subject = subject }
+
+    var deadline: MachineTime? { devices.last?.loggedInAt.advanced(by: Limits.deviceLifetime) }
+
+    fileprivate mutating func logIn(_ digest: UInt64, _ assurance: UInt8, at now: MachineTime)
+        -> LoginDevice
+    {
+        devices.removeAll { now.duration(since: $0.loggedInAt) >= Limits.deviceLifetime }
+        let isFirst = devices.isEmpty
+        let index = devices.firstIndex { $0.digest == digest }
+        var device = index.map { devices.remove(at: $0) } ?? Device(digest: digest)
+        let status: LoginDevice.Status = isFirst ? .first : device.isKnown ? .known : .new
+        let answer = LoginDevice(digest: digest, status: status, assurance: device.assurance)
+        (device.loggedInAt, device.assurance) = (now, max(device.assurance, assurance))
+        if assurance >= Self.secondFactor
+            || devices.allSatisfy({ $0.assurance < Self.secondFactor })
+        {
+            device.isKnown = true
+        }
+        // A thief with many ids must not displace the owner's devices.
+        let ranks = devices.map { $0.isKnown ? 1 + min($0.assurance, Self.secondFactor) : 0 }
+        if ranks.count == Limits.devices, let weakest = ranks.min().flatMap(ranks.firstIndex) {
+            devices.remove(at: weakest)
+        }
+        devices.append(device)
+        return answer
+    }
+
+    fileprivate var payload: [UInt8] {
+        var writer = ByteWriter(capacity: 4 + subject.count + 16 * devices.count)
+        writer.write(RecordKind.devices.rawValue)
+        writer.writeLengthPrefixed(subject)
+        writer.writeCount(devices.count)
+        for device in devices {
+            writer.write(device.digest)
+            writer.writeVarint(device.loggedInAt.millisecondsSince1970)
+            writer.write(device.assurance)
+            writer.write(device.isKnown)
+        }
+        return writer.bytes
+    }
+
+    init(_ payload: [UInt8]) throws(DecodeError) {
+        var reader = ByteReader(payload.dropFirst())
+        subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
+        devices = try reader.readList(limit: Limits.devices, bytesMin: 11) {
+            reader throws(DecodeError) in
+            try Device(
+                digest: reader.readUInt64(),
+                loggedInAt: reader.readTime(),
+                assurance: reader.readUInt8(),
+                isKnown: reader.readFlag()
+            )
+        }
+        try reader.expectEnd()
+        guard !devices.isEmpty else { throw .invalid("a subject without devices") }
+    }
+}
+
+extension StateMachine {
+    /// A stored record is always valid.
+    func devices(in record: RecordID) -> KnownDevices {
+        (try? KnownDevices(records.payload(record))) ?? KnownDevices(subject: [])
+    }
+
+    func devicesRecord(of subject: ArraySlice<UInt8>) -> RecordID? {
+        let hash = hash(subject)
+        for entry in deviceIndex.candidates(for: hash) where entry.hash == hash {
+            if devices(in: entry.record).subject == subject { return entry.record }
+        }
+        return nil
+    }
+
+    /// Adds the answer about its device to a new session.
+    mutating func recognizeDevice(_ digest: UInt64, of record: RecordID) -> SessionView {
+        let session = SessionView(payload: records.payload(record))
+        var tail = session.tail
+        tail.device = logIn(digest, of: session)
+        if tail.device?.status == .new {
+            var event = SessionEvent(.newDevice, session.handle, at: time)
+            (event.subject, event.reason, event.ip) = (session.subject, session.device, session.ip)
+            events.append(event)
+            signals.newDevices &+= 1
+        }
+        let changed = session.with(tail)
+        store(changed, in: record)
+        return changed
+    }
+
+    /// Credits a step-up to the device of the session's first login.
+    mutating func raiseDevice(of session: SessionView) {
+        if let device = session.loginDevice { _ = logIn(device.digest, of: session) }
+    }
+
+    private mutating func logIn(_ digest: UInt64, of session: SessionView) -> LoginDevice {
+        let record = devicesRecord(of: session.subject)
+        var known = record.map { devices(in: $0) } ?? KnownDevices(subject: session.subject)
+        let answer = known.logIn(digest, session.assurance, at: time)
+        if let record {
+            records.replace(record, with: known.payload, deadline: known.deadline)
+        } else if !records.isFull {
+            insert(known)
+        }
+        return answer
+    }
+
+    mutating func insert(_ known: KnownDevices) {
+        let record = records.insert(known.payload, deadline: known.deadline)
+        deviceIndex.insert(record, hash: hash(known.subject))
+    }
+
+    mutating func removeDevices(in record: RecordID) {
+        deviceIndex.remove(record, hash: hash(devices(in: record).subject))
+        records.remove(record)
+    }
+}

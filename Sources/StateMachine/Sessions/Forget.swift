@@ -1,0 +1,84 @@
+// SESSION FORGET: erases what the group's state has about a subject.
+//
+// Its events stay, without their texts: a reader that feeds `restore --revoked` must still get
+// each ended handle. Tombstones have no subject, so they are found by those events.
+
+import Bytes
+import Keyspace
+
+package struct ForgetSubject: Equatable, Sendable {
+    package var subject: ArraySlice<UInt8>
+    var actor: ArraySlice<UInt8>
+
+    fileprivate static let note = RevocationNote(reason: ArraySlice("forgotten".utf8))
+
+    package init(subject: ArraySlice<UInt8>, by actor: ArraySlice<UInt8> = []) {
+        (self.subject, self.actor) = (subject, actor)
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.writeLengthPrefixed(subject)
+        writer.writeLengthPrefixed(actor)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
+        actor = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
+    }
+}
+
+extension StateMachine {
+    mutating func apply(_ forget: ForgetSubject) -> Outcome {
+        let live = liveSessions(of: forget.subject, hash: hash(forget.subject))
+        for record in live {
+            revoke(record, ForgetSubject.note, at: time)
+            anonymize(tombstone: record)
+        }
+        if let record = devicesRecord(of: forget.subject) { removeDevices(in: record) }
+        let chunks = events.chunksToErase(for: forget.subject)
+        records.steps &+= EventLog.steps(searching: events.byteCount, changing: chunks.count)
+        var handles: [SessionHandle] = []
+        events.change(chunks) { event in
+            guard event.kind.isSessionEvent else { return }
+            // An event that has lost its subject may be this subject's.
+            if event.subject.isEmpty { event.ip = [] }
+            guard event.subject == forget.subject else { return }
+            handles.append(event.handle)
+            (event.subject, event.ip, event.actor) = ([], [], [])
+            if !event.kind.hasFixedReasons, event.reason != ForgetSubject.note.reason {
+                event.reason = []
+            }
+        }
+        for handle in handles {
+            if let record = storedRecord(handle, hash: hash(handle)) {
+                anonymize(tombstone: record)
+            }
+        }
+        let requester = Requester(user: forget.actor, address: [])
+        var event = SessionEvent(.forgotten, of: forget.subject, by: requester)
+        event.count = UInt64(live.count)
+        report([event])
+        signals.forgotten &+= 1
+        return .revoked(live.count)
+    }
+
+    /// Erases a tombstone's note, and keeps a later use of its id out of the events.
+    private mutating func anonymize(tombstone record: RecordID) {
+        let tombstone = TombstoneView(payload: records.payload(record))
+        guard tombstone.payload.first == RecordKind.tombstone.rawValue else { return }
+        var writer = ByteWriter(capacity: tombstone.payload.count)
+        writer.write(tombstone.payload[..<SessionLayout.isReported])
+        writer.write(true)
+        writer.write(tombstone.note == ForgetSubject.note ? tombstone.note : RevocationNote())
+        writer.write(tombstone.payload[tombstone.endingStart...])
+        guard writer.bytes != tombstone.payload else { return }
+        records.replace(record, with: writer.bytes, deadline: records.deadline(record))
+    }
+}
+
+extension SessionEvent.Kind {
+    /// Whether the reason is never a text from outside.
+    fileprivate var hasFixedReasons: Bool {
+        [.renewed, .expired, .mismatch, .usedAfterEnd].contains(self)
+    }
+}
