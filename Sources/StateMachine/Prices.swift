@@ -53,7 +53,8 @@ extension StateMachine {
             guard sessions.count <= Self.comparedSessionsMax else { return least }
             return sessions.reduce(least) { $0 + weight(comparing: change.fields, with: $1) }
         case .revokeAll(let revoke): return 1 + list(revoke.subject).count
-        case .forget(let forget): return 1 + sessionCount(of: forget.subject) + events.chunks.count
+        case .forget(let forget):
+            return 1 + sessionCount(of: forget.subject) + events.chunks.count / 8
         default: return command.transaction?.pricingWeight ?? 1
         }
     }
@@ -75,16 +76,11 @@ extension StateMachine {
             }
             let whole = command.byteCount + KeyspaceLimits.recordOverheadBytes + 3
             return request + Price(added: old.map { max(0, set.value.count - $0.count) } ?? whole)
-        case .create(let create):
-            let device = create.deviceID.map { _ in
-                KnownDevices.addedBytesMax + 2 * create.subject.count + create.ip.count
-                    + create.device.count
-            }
+        case .create:
             // A lower limit on the subject's sessions may end all the others.
             let evictions = (2 * Steps.record + Steps.reference) * Limits.sessionsPerSubject
             return oneSession
                 + Price(added: command.byteCount + sessionOverheadBytes, steps: evictions)
-                + Price(added: device ?? 0)
         case .rotate(let rotate):
             // Its event has the subject, and so may a new record of devices.
             return oneSession + Price(added: command.byteCount + sessionOverheadBytes)
@@ -97,18 +93,16 @@ extension StateMachine {
             return request + Price(steps: count * stepsPerSession)
         case .forget(let forget):
             let count = state?.sessionCount(of: forget.subject) ?? Limits.sessionsPerSubject
+            let chunks = state?.events.chunksToErase(for: forget.subject).count
             let erasure = EventLog.steps(
-                searching: state?.eventBytes ?? Limits.eventLogBytes,
-                changing: 1
-                    + (state?.events.chunksToErase(for: forget.subject).count ?? Limits
-                        .eventLogBytes / Limits.eventChunkBytes)
+                changing: 1 + (chunks ?? Limits.eventLogBytes / Limits.eventChunkBytes)
             )
             return request + Price(steps: 2 * count * stepsPerSession + erasure)
         case .visit(let visits):
             let touches = price(ofTouching: visits.map(\.handle), in: state)
             return Price(steps: 8 * touches.steps)
         case .misuse(let misuses):
-            let lookup = EventLog.steps(searching: Limits.chunksPerLookup * Limits.eventChunkBytes)
+            let lookup = Limits.chunksPerLookup * Limits.eventChunkBytes
             return request + Price(steps: misuses.count * lookup)
         case .touch(let handles): return price(ofTouching: handles, in: state)
         case .renew, .revoke, .unsetFields, .takeField, .refresh, .handOver, .adopt, .lock, .unlock,
@@ -203,7 +197,7 @@ extension Command {
         case .create(let create):
             create.fields.byteCount + 2 * create.subject.count + create.ip.count
                 + create.agent.count + create.device.count + create.methods.count
-                + (create.place?.count ?? 0)
+                + create.placeAndDeviceBytes
         case .rotate(let rotate):
             (rotate.client.map { $0.ip.count + $0.agent.count } ?? 0) + (rotate.methods?.count ?? 0)
         case .setFields(let set): set.fields.byteCount
@@ -216,6 +210,15 @@ extension Command {
     package func limited(to bytes: Int) -> Command {
         guard case .forwarded(let command, let id) = self else { return .limited(self, bytes) }
         return .forwarded(.limited(command, bytes), id)
+    }
+}
+
+extension CreateSession {
+    /// A new device has a record and an event, each with the subject.
+    fileprivate var placeAndDeviceBytes: Int {
+        let label = place?.count ?? 0
+        guard deviceID != nil else { return label }
+        return label + KnownDevices.addedBytesMax + 2 * subject.count + ip.count + device.count
     }
 }
 

@@ -52,7 +52,7 @@ extension StateMachine {
 
     /// Returns up to `Limits.eventsPerRead` of a subject's events, newest first.
     package func history(of subject: ArraySlice<UInt8>, limit: Int) -> [SessionEvent] {
-        events.newest(min(limit, Limits.eventsPerRead)) { $0.isSessionEvent(of: subject) }
+        events.newest(min(limit, Limits.eventsPerRead), of: subject)
     }
 
     /// Returns the newest events of some kinds, newest first.
@@ -62,7 +62,7 @@ extension StateMachine {
     )
         -> [SessionEvent]
     {
-        events.newest(limit) { matches($0.kind, $0.reason) }
+        events.newest(limit, in: Array(events.chunks.indices)) { matches($0.kind, $0.reason) }
     }
 
     /// The id of the most recent event.

@@ -225,7 +225,11 @@ struct SessionRevoke: AsyncParsableCommand {
     var by: String?
 
     func run() async throws {
-        let input = readSecret(name)
+        // A bound browser's refresh cookie has its key after the token.
+        let input = String(
+            decoding: readSecret(name).utf8.prefix { $0 != UInt8(ascii: "~") },
+            as: UTF8.self
+        )
         let token =
             SessionToken(rawValue: input)?.handle ?? Session.RefreshToken(rawValue: input)?.handle
         guard let handle = token ?? SessionHandle(rawValue: input) else {

@@ -59,13 +59,15 @@ final class EventListTests {
         try run("SESSION", "CREATE", "ann")
         report(.usedAfterEnd, "refreshed")
         report(.policySet)
-        for number in 0..<UInt64(100) { report(.mismatch, of: SessionHandle(high: 2, low: number)) }
+        for number in 0..<UInt64(1_200) {
+            report(.mismatch, of: SessionHandle(high: 2, low: number))
+        }
         for _ in 0..<2_000 {
             for kind in [SessionEvent.Kind.moved, .newDevice, .created] { report(kind) }
             report(.usedAfterEnd, "revoked")
         }
         #expect(try Array(column("reason").dropFirst(50)) == [.text("refreshed")])
-        #expect(try column("kind", of: "notable") == [.text("policy-set")])
+        #expect(try column("kind", of: "changes") == [.text("policy-set")])
         #expect(try column("kind", of: "notices").count == 50)
     }
 

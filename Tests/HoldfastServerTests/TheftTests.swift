@@ -105,6 +105,7 @@ struct TheftTests {
         #expect(use(rotated, "") == ["two-places"])
         let raised = site.field("id", of: "SESSION ROTATE \(rotated) AAL 2")
         #expect(use(raised, home) + use(rotated, "") == ["", "two-places"])
+        #expect(use(raised, away) == ["moved"])
         let abroad = site.field("id", of: "SESSION ROTATE \(raised) IP 203.0.113.1 AGENT a")
         #expect(use(abroad, "IP 203.0.113.1") == [""])
     }

@@ -31,7 +31,7 @@ package enum EventList: String, CaseIterable, Sendable {
     /// Signs of a theft.
     case suspicious
     /// Administrative changes, and refusals of the cluster's users.
-    case notable
+    case changes
     /// Events that honest users cause too: moves, new devices, stale cookies and session limits.
     case notices
     /// The ordinary life of sessions.
@@ -39,7 +39,7 @@ package enum EventList: String, CaseIterable, Sendable {
 
     /// Maximum rows of a list; in `suspicious`, of each kind.
     package static let rowsMax = 50
-    /// The suspicious events that are read in a group. A session may repeat one every minute.
+    /// The events of each sign that are read in a group. A session may repeat one every minute.
     private static let suspiciousEventsMax = 1_000
 
     private init(_ kind: SessionEvent.Kind, reason: some Collection<UInt8>) {
@@ -49,7 +49,7 @@ package enum EventList: String, CaseIterable, Sendable {
         case .usedAfterEnd
         where reason.elementsEqual("rotated".utf8) || reason.elementsEqual("refreshed".utf8):
             self = .suspicious
-        default: self = kind.isSessionEvent ? .notices : .notable
+        default: self = kind.isSessionEvent ? .notices : .changes
         }
     }
 
@@ -70,9 +70,17 @@ package enum EventList: String, CaseIterable, Sendable {
     }
 
     private func rows(_ machine: StateMachine) -> [RESPValue] {
-        let limit = self == .suspicious ? Self.suspiciousEventsMax : Self.rowsMax
-        let events = machine.newestEvents(limit: limit) { EventList($0, reason: $1) == self }
-        guard self == .suspicious else { return events.map { .map($0.row) } }
+        guard self == .suspicious else {
+            return machine.newestEvents(limit: Self.rowsMax) { EventList($0, reason: $1) == self }
+                .map { .map($0.row) }
+        }
+        // A flood of guesses or mismatches must not hide the other signs.
+        var counts: [SessionEvent.Kind: Int] = [:]
+        let events = machine.newestEvents(limit: .max) { kind, reason in
+            guard EventList(kind, reason: reason) == self else { return false }
+            counts[kind, default: 0] += 1
+            return counts[kind, default: 0] <= Self.suspiciousEventsMax
+        }
         // FORGET leaves events without a subject. An operator can do nothing about them.
         let named = events.filter { !$0.subject.isEmpty || !$0.ip.isEmpty }
         let signs = trimmed(Self.withoutRepeats(named)) { $0.kind.wireName }

@@ -72,7 +72,7 @@ extension RequestReader {
         _ index: Int
     ) throws(ErrorReply) -> SessionHandle {
         if let handle = frame.withBytes(index, { SessionHandle($0) }) { return handle }
-        if let token = frame.withBytes(index, { RefreshSecret(parsing: $0) }) {
+        if let token = frame.withBytes(index, { RefreshSecret(parsingCookie: $0) }) {
             return token.handle
         }
         return try id(frame, index).handle

@@ -52,6 +52,10 @@ struct EventLists: Sendable {
         for list in EventList.allCases {
             members.append((list.rawValue, JSON(RESPValue.array(rows[list] ?? []))))
         }
+        // The released list of all that is not routine.
+        var notable = EventLists()
+        for (list, more) in rows where list != .routine { notable.add(more, to: .changes) }
+        members.append(("notable", JSON(RESPValue.array(notable.rows[.changes] ?? []))))
         return .object(members)
     }
 }
@@ -108,12 +112,11 @@ struct RecentEvents: Sendable {
     /// Returns `nil` if the group's reactor does not answer in time.
     private func readReplica(of group: Int) async -> RESPValue? {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let result = loop.makePromise(of: RESPValue?.self)
+        let result = loop.makePromise(of: StateMachine?.self)
         let timeout = loop.scheduleTask(in: TimeAmount(Limits.probeTimeout)) { result.succeed(nil) }
         defer { timeout.cancel() }
-        client.withGroup(group) { local in
-            local.replica.withMachine { result.succeed(EventList.all(in: $0)) }
-        }
-        return try? await result.futureResult.get()
+        client.withGroup(group) { result.succeed($0.replica.machine) }
+        // The search runs on a copy, outside the reactor.
+        return try? await result.futureResult.get().map(EventList.all)
     }
 }

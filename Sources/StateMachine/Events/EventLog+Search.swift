@@ -1,14 +1,39 @@
-// Searches the event log. It has no index, which every login would pay for: a search reads the
-// outline of each event, and decodes only those that match.
+// Searches the event log. A search for a subject skips most chunks by their filters. In the others
+// it reads the outline of each event, and decodes only those that match.
 
 import Bytes
 import Keyspace
+
+/// A Bloom filter of the subjects of a chunk's session events. It errs for about one in a hundred.
+struct SubjectFilter: Equatable, Sendable {
+    private var words = SIMD16<UInt64>()
+    private(set) var hasAddressWithoutSubject = false
+
+    fileprivate static func hash(_ subject: ArraySlice<UInt8>) -> UInt64 {
+        subject.withUnsafeBytes { DigestFunction.contribution($0) }
+    }
+
+    /// Four bits, all in one word.
+    private static func bits(_ hash: UInt64) -> UInt64 {
+        (1...4).reduce(0) { (bits, part: UInt64) in bits | 1 &<< (hash &>> (12 * part)) }
+    }
+
+    mutating func insert(_ event: borrowing SessionEvent) {
+        guard event.kind.isSessionEvent else { return }
+        if event.subject.isEmpty, !event.ip.isEmpty { hasAddressWithoutSubject = true }
+        let hash = Self.hash(event.subject)
+        words[Int(hash >> 60)] |= Self.bits(hash)
+    }
+
+    fileprivate func mayContain(_ hash: UInt64) -> Bool {
+        Self.bits(hash) & ~words[Int(hash >> 60)] == 0
+    }
+}
 
 /// What a search can ask of an encoded event. The texts are valid only during that call.
 struct EventOutline {
     let kind: SessionEvent.Kind
     let handle: SessionHandle?
-    let hasAddress: Bool
     let reason: UnsafeRawBufferPointer
     fileprivate let subject: UnsafeRawBufferPointer
 
@@ -56,17 +81,9 @@ extension EventLog.Chunk {
                 let subject = take(number())
                 let reason = take(number())
                 take(number())  // actor
-                let hasAddress = !take(number()).isEmpty
+                take(number())  // ip
                 if kind.isSessionEvent { take(16 * number()) }  // successor
-                if matches(
-                    .init(
-                        kind: kind,
-                        handle: handle,
-                        hasAddress: hasAddress,
-                        reason: reason,
-                        subject: subject
-                    )
-                ) {
+                if matches(.init(kind: kind, handle: handle, reason: reason, subject: subject)) {
                     found.append(start)
                 }
             }
@@ -85,25 +102,35 @@ extension EventLog.Chunk {
 
 extension EventLog {
     /// The work of a search, and of changing each event of some chunks together with a tombstone.
-    static func steps(searching bytes: Int, changing chunks: Int = 0) -> Int {
-        bytes + chunks * 256 * Steps.record
+    static func steps(changing chunks: Int) -> Int {
+        (1 + chunks) * 256 * Steps.record
     }
 
-    func newest(_ limit: Int, where matches: (EventOutline) -> Bool) -> [SessionEvent] {
+    func newest(_ limit: Int, in numbers: [Int], where matches: (EventOutline) -> Bool)
+        -> [SessionEvent]
+    {
         var found: [SessionEvent] = []
-        for chunk in chunks.reversed() where found.count < limit {
-            found += chunk.events(where: matches).prefix(limit - found.count)
+        for number in numbers.reversed() where found.count < limit {
+            found += chunks[number].events(where: matches).prefix(limit - found.count)
         }
         return found
+    }
+
+    func newest(_ limit: Int, of subject: ArraySlice<UInt8>) -> [SessionEvent] {
+        let hash = SubjectFilter.hash(subject)
+        return newest(limit, in: chunks.indices.filter { chunks[$0].subjects.mayContain(hash) }) {
+            $0.isSessionEvent(of: subject)
+        }
     }
 
     /// Returns the numbers of the chunks that have an event of the subject, or an address without
     /// a subject.
     func chunksToErase(for subject: ArraySlice<UInt8>) -> [Int] {
-        chunks.indices.filter { number in
-            !chunks[number].find {
-                $0.isSessionEvent(of: subject) || $0.hasAddress && $0.isSessionEvent(of: [])
-            }.isEmpty
+        let hash = SubjectFilter.hash(subject)
+        return chunks.indices.filter { number in
+            chunks[number].subjects.hasAddressWithoutSubject
+                || chunks[number].subjects.mayContain(hash)
+                    && !chunks[number].find { $0.isSessionEvent(of: subject) }.isEmpty
         }
     }
 
@@ -111,7 +138,9 @@ extension EventLog {
     /// or is far among those of the same time.
     func subject(of tombstone: TombstoneView) -> ArraySlice<UInt8> {
         let (handle, time) = (tombstone.handle, tombstone.endedAt)
-        guard let first = chunks.firstIndex(where: { $0.latestTime >= time }) else { return [] }
+        guard let first = chunks.indices.first(where: { chunks[$0].latestTime >= time }) else {
+            return []
+        }
         for chunk in chunks[first...].prefix(Limits.chunksPerLookup) {
             // A copy: a slice would make the next append copy the chunk.
             if let event = chunk.events(where: { $0.handle == handle }).first {

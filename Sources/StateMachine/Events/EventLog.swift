@@ -22,6 +22,14 @@ struct EventLog: Sendable {
         /// Times are only roughly in order: an expiry has the time of its deadline.
         var firstTime: MachineTime
         var latestTime = MachineTime.zero
+        var subjects = SubjectFilter()
+
+        /// Updates what searches know about the chunk.
+        @inline(__always)
+        fileprivate mutating func include(_ event: borrowing SessionEvent) {
+            latestTime = max(latestTime, event.time)
+            subjects.insert(event)
+        }
     }
 
     private(set) var chunks: [Chunk] = []
@@ -56,7 +64,7 @@ struct EventLog: Sendable {
             byteCount += writer.bytes.count
         }
         chunks[newest].lastID = nextID
-        chunks[newest].latestTime = max(chunks[newest].latestTime, event.time)
+        chunks[newest].include(event)
         lastID = nextID
         nextID = lastID.next
         trim(to: Limits.eventLogBytes)
@@ -143,7 +151,7 @@ struct EventLog: Sendable {
         let id = id ?? lastDroppedID
         guard lastDroppedID <= id, id <= lastID else { return nil }
         var events: [SessionEvent] = []
-        let start = chunks.firstIndex { $0.lastID > id } ?? chunks.endIndex
+        let start = chunks.indices.first { chunks[$0].lastID > id } ?? chunks.endIndex
         for chunk in chunks[start...] {
             for event in chunk.events where event.id > id {
                 guard includesAdminEvents || event.kind.isSessionEvent else { continue }
@@ -173,23 +181,21 @@ extension EventLog.Chunk {
     /// increasing ids.
     fileprivate init(checking bytes: ArraySlice<UInt8>) throws(DecodeError) {
         var reader = ByteReader(bytes)
-        var first: SessionEvent?
-        var latest = MachineTime.zero
-        var last = EventID.zero
-        var digest: UInt64 = 0
+        guard !reader.isAtEnd else { throw .invalid("a chunk without events") }
+        self.init(firstID: .zero, lastID: .zero, bytes: Array(bytes), firstTime: .zero)
         while !reader.isAtEnd {
             let start = bytes.endIndex - reader.remaining
-            let event = try SessionEvent(from: &reader, after: last.index)
-            guard first == nil || last < event.id else { throw .invalid("events out of order") }
-            if first == nil { first = event }
-            latest = max(latest, event.time)
+            let event = try SessionEvent(from: &reader, after: lastID.index)
+            if start == bytes.startIndex {
+                (firstID, firstTime) = (event.id, event.time)
+            } else if event.id <= lastID {
+                throw .invalid("events out of order")
+            }
             let eventBytes = bytes[start..<bytes.endIndex - reader.remaining]
             digest &+= eventBytes.withUnsafeBytes { DigestFunction.contribution($0) }
-            last = event.id
+            lastID = event.id
+            include(event)
         }
-        guard let first else { throw .invalid("a chunk without events") }
-        self.init(firstID: first.id, lastID: last, bytes: Array(bytes), firstTime: first.time)
-        (self.digest, latestTime) = (digest, latest)
     }
 }
 

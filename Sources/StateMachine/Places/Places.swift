@@ -104,7 +104,9 @@ struct Places: Equatable {
 
     /// Records a step-up. Its place is no move, and all that has happened counts as before it, even
     /// within the same millisecond.
-    mutating func logIn(from place: Place?, at now: MachineTime) {
+    mutating func logIn(from place: Place?, at now: MachineTime, after previous: MachineTime) {
+        // One of two places may be a thief's, and must not stay known.
+        if let twoPlacesAt, twoPlacesAt >= previous { (list, paidUntil) = ([], nil) }
         func earlier(_ time: MachineTime?) -> MachineTime? {
             time == now ? now.before(Milliseconds(1)) : time
         }

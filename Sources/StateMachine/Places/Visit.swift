@@ -44,11 +44,12 @@ extension SessionView {
     }
 
     /// Returns the session after a rotation with a login, which may have a new address.
-    func afterStepUp(from address: ArraySlice<UInt8>?) -> SessionView {
+    func afterStepUp(of old: SessionView, from address: ArraySlice<UInt8>?) -> SessionView {
         guard case .moved(var places) = tail.places else { return self }
         // A rotation has no label, and must not hide the latest one from the list.
         let hasLabel = places.list.first?.label.isEmpty == false
-        places.logIn(from: hasLabel ? nil : Place(label: [], ip: address ?? []), at: loggedInAt)
+        let place = hasLabel ? nil : Place(label: [], ip: address ?? [])
+        places.logIn(from: place, at: loggedInAt, after: old.loggedInAt)
         return with(places)
     }
 
@@ -124,13 +125,17 @@ extension StateMachine {
     }
 
     /// Returns the refreshed session with the place of its refresh.
-    mutating func noting(_ refresh: RefreshSession, in session: SessionView) -> SessionView {
+    mutating func noting(
+        _ refresh: RefreshSession,
+        of previous: SessionView,
+        in session: SessionView
+    ) -> SessionView {
         guard policy(of: session).hasPlaces else { return session }
         let place = Place(label: refresh.place?[...] ?? [], ip: refresh.client.ip)
         let old = session.places
         var places = old
         if refresh.isLogin {
-            places.logIn(from: place, at: time)
+            places.logIn(from: place, at: time, after: previous.loggedInAt)
         } else if let place {
             report(places.note(place, at: time, login: session.loggedInAt), of: session, at: place)
         }

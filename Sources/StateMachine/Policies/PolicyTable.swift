@@ -47,7 +47,9 @@ struct PolicyTable: Equatable, Sendable {
     /// Returns the record of a policy; `nil` if no `setPolicy` or `endPolicy` has created one.
     func record(named name: ArraySlice<UInt8>) -> PolicyRecord? {
         let name = name.isEmpty ? SessionPolicy.builtIn.name : name
-        return all.first { $0.policy.name == name }
+        // By index: `first(where:)` would copy each record, in each validation.
+        for index in all.indices where all[index].policy.name == name { return all[index] }
+        return nil
     }
 
     /// Returns the record of a session's policy; `nil` for `default` until it has a record.

@@ -36,7 +36,7 @@ extension StateMachine {
         }
         if let record = devicesRecord(of: forget.subject) { removeDevices(in: record) }
         let chunks = events.chunksToErase(for: forget.subject)
-        records.steps &+= EventLog.steps(searching: events.byteCount, changing: chunks.count)
+        records.steps &+= EventLog.steps(changing: chunks.count)
         var handles: [SessionHandle] = []
         events.change(chunks) { event in
             guard event.kind.isSessionEvent else { return }

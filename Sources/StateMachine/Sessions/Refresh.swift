@@ -184,7 +184,7 @@ extension StateMachine {
         let next = withNewPair(session, tokens, by: refresh, isRepeat: isRepeat)
         // A new address, user agent or list of methods may push the session over its size limit.
         guard next.isWithinSizeLimit else { return .refused(.tooLarge) }
-        store(retainingAgent(of: noting(refresh, in: next)), in: record)
+        store(retainingAgent(of: noting(refresh, of: session, in: next)), in: record)
         if refresh.assurance != nil { raiseDevice(of: next) }
         agents.release(of: session, in: &keyspace)
         if refresh.key != nil {

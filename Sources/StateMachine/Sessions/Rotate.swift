@@ -183,7 +183,7 @@ extension StateMachine {
             view = view.with(tail)
         }
         let link = link(from: old, by: rotate)
-        if rotate.isLogin { view = view.afterStepUp(from: rotate.client?.ip) }
+        if rotate.isLogin { view = view.afterStepUp(of: old, from: rotate.client?.ip) }
         view = retainingAgent(of: view)
         end(record, .rotated(link))
         let new = records.insert(view.payload, deadline: view.timer)

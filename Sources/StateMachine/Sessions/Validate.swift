@@ -18,10 +18,11 @@ package struct ValidateSession: Sendable {
     /// The client that presented the id.
     package var client: ClientInfo
     /// The label of its place.
-    package var place: [UInt8]?
+    package let place: [UInt8]?
     /// Whether the client may have given the request up (`Dispatcher+Presence`).
     package var isTentative: Bool
 
+    @inline(__always)
     package init(
         handle: SessionHandle,
         digest: SecretDigest,
@@ -30,8 +31,12 @@ package struct ValidateSession: Sendable {
         place: [UInt8]? = nil,
         isTentative: Bool = false
     ) {
-        (self.client, self.place, self.isTentative) = (client, place, isTentative)
-        (self.handle, self.digest, self.purpose) = (handle, digest, purpose)
+        self.handle = handle
+        self.digest = digest
+        self.purpose = purpose
+        self.client = client
+        self.place = place
+        self.isTentative = isTentative
     }
 
     /// The request to repeat once its follow-up entry is applied, so that the use is not logged
@@ -84,7 +89,7 @@ extension StateMachine {
     private func followUp(_ view: SessionView, _ request: ValidateSession, _ now: MachineTime)
         -> FollowUp
     {
-        if let tokens = view.tokens {
+        if view.hasRefreshTokens, let tokens = view.tokens {
             guard view.end(ofID: request.digest) ?? .zero > now else { return .logTime }
             let isFirst = !tokens.isUsed && request.digest == view.digest
             if isFirst, request.purpose == .use { return .logFirstUse }
@@ -120,7 +125,7 @@ extension StateMachine {
             let isForgotten = deadline.advanced(by: Limits.expiredGrace) <= time
             return isForgotten ? .unknown : Validation(status: .expired, followUp: request.afterEnd)
         }
-        let idEnd = view.end(ofID: request.digest)
+        let idEnd = view.hasRefreshTokens ? view.end(ofID: request.digest) : nil
         if let idEnd, idEnd <= time {
             // A refresh helps only if the session has not expired by the leader's clock too.
             let isAlive = deadline > now
@@ -131,16 +136,20 @@ extension StateMachine {
             )
         }
         let requiredFollowUp = deadline > now ? followUp(view, request, now) : .logTime
-        let valid = Validation(
-            status: .valid(view),
-            followUp: requiredFollowUp,
-            mustBeLogged: requiredFollowUp != .answer,
-            idExpiresAt: idEnd.map { min($0, deadline) }
-        )
-        guard request.purpose != .read, let policy = policies.record(for: view)?.policy else {
-            return valid
+        let mustBeLogged = if case .answer = requiredFollowUp { false } else { true }
+        // A function, because returning a variable would copy it.
+        @inline(__always) func valid() -> Validation {
+            Validation(
+                status: .valid(view),
+                followUp: requiredFollowUp,
+                mustBeLogged: mustBeLogged,
+                idExpiresAt: idEnd.map { min($0, deadline) }
+            )
         }
-        var validation = valid
+        guard request.purpose != .read, !policies.all.isEmpty,
+            let policy = policies.record(for: view)?.policy
+        else { return valid() }
+        var validation = valid()
         if idEnd == nil {
             validation.rotatesAt = policy.rotateAfter.map { view.issuedAt.advanced(by: $0) }
         }
@@ -156,9 +165,7 @@ extension StateMachine {
             if policy.hasPlaces { validation.addPlace(of: request, view, now) }
             return validation
         }
-        let report =
-            view.isReportDue(at: now)
-            ? request.misuse(.mismatch(mismatch)) : FollowUp.answer
+        let report = view.isReportDue(at: now) ? request.misuse(.mismatch(mismatch)) : .answer
         // `logTime` takes precedence over the report: the validation is repeated afterwards.
         if binding.action == .warn {
             validation.toleratedMismatch = mismatch

@@ -58,9 +58,16 @@ struct ClientRequest {
     private var requestWithPlaces: Request {
         let place = Array("place \(client % 5)".utf8)
         switch work.request {
-        case .validate(var proof):
-            proof.place = place
-            return .validate(proof)
+        case .validate(let proof):
+            return .validate(
+                ValidateSession(
+                    handle: proof.handle,
+                    digest: proof.digest,
+                    purpose: proof.purpose,
+                    place: place,
+                    isTentative: proof.isTentative
+                )
+            )
         case .write(.create(var create)):
             (create.place, create.deviceID) = (place, UInt64(client))
             return .write(.create(create))

@@ -151,7 +151,8 @@ function sign({ kind, reason }) {
 
 function suspiciousActions({ subject, session }) {
   const actions = element("div", undefined, { class: "buttons" });
-  if (subject) {
+  // A subject that is not UTF-8 arrives repaired, and a search for that would find nothing.
+  if (subject && !subject.includes("\uFFFD")) {
     actions.append(button("History", async () => {
       await find(subject);
       byId(byId("past").hidden ? "found" : "past").scrollIntoView({ block: "nearest" });
