@@ -178,7 +178,8 @@ const suspiciousTable = new PagedTable("suspicious", suspiciousHeads, (event) =>
 // --- Events ---
 
 const noEvents = "None among the events that the cluster keeps.";
-const repeated = (name, count) => (count > 1 ? `${name} × ${count}` : name);
+/** The count of `forgotten` is that of its sessions. */
+const repeated = (name, count) => (count > 1 && name !== "forgotten" ? `${name} × ${count}` : name);
 
 /** The latest reply, with one list for each kind of events. */
 let events = null;
