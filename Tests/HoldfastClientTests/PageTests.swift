@@ -59,7 +59,7 @@ struct PageTests {
         options.deviceID = installationID
         options.place = "DE"
         let session = try await client.sessions.create(for: "user-17", options)
-        if session.deviceRecognition?.status == .new { print("ask for a second factor") }
+        if (session.deviceRecognition?.assurance ?? 0) < 2 { print("ask for a second factor") }
         let found = try await client.sessions.validate(session.token, from: Origin(place: "BR"))
         if case .valid(let valid) = found, valid.placeAlert == .twoPlaces {
             print("ask for a second factor")
