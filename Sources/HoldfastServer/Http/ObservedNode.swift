@@ -87,6 +87,7 @@ actor Batched<Value: Sendable> {
             waiting = []
             let value = await compute()
             for caller in callers { caller.resume(returning: value) }
+            // Bounds the work for any number of callers. Nothing cancels this task.
             try? await Task.sleep(for: pause)
         }
         isRunning = false
