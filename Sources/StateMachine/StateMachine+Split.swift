@@ -33,9 +33,10 @@ extension StateMachine {
             (child.users, child.counters) = (parent.users, parent.counters)
             (child.isTogether, child.signals) = (parent.isTogether, parent.signals)
         }
-        // FORGET searches only the group of its subject.
+        // FORGET searches only the group of its subject. A session key's handle may have any slot.
+        let parentSlots = HashSlot.range(ofGroup: number / children, groupCount: oldCount)
         child.events = parent.events.filtered {
-            $0.kind.isSessionEvent
+            $0.kind.isSessionEvent && parentSlots.contains($0.handle.slot)
                 ? slots.contains($0.handle.slot) : number.isMultiple(of: children)
         }
         child.copySessions(of: parent, in: slots)

@@ -251,6 +251,17 @@ struct SessionKeyTests {
         #expect(machine.steps - before.steps <= before.charge(for: delete, limit: 0))
     }
 
+    @Test("a split keeps each event once, although a key's handle may have any slot")
+    mutating func splitEvents() throws {
+        try machine.fill("s:", 40)
+        let old = [machine, StateMachine.latest]
+        let events = (0..<4).flatMap { number in
+            StateMachine.split(number, of: 4, oldCount: 2, isTogether: true) { old[$0] }.allEvents
+        }
+        #expect(events.count == 40)
+        #expect(events.sorted { $0.id < $1.id } == machine.allEvents)
+    }
+
     @Test("a split group has the marks and the handles of its databases")
     mutating func split() throws {
         machine.addRule("s:", in: 1, seed: 5)
