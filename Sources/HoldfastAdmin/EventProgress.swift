@@ -2,6 +2,7 @@
 // and finds the time since which the stream is complete.
 
 import Commands
+import Keyspace
 package import Sealing
 import StateMachine
 
@@ -21,8 +22,8 @@ package enum EventProgress {
     package static func completeSince(oldestEvents: [Int64], now: CreationTime) -> CreationTime {
         guard let latest = oldestEvents.max() else { return now }
         // All events of one group may have expired while another group still keeps older ones.
-        // This is a day less than `Limits.eventLifetime`, because `now` is not the cluster's clock.
-        let expiredUntil = now.unixSeconds - 29 * 86_400
+        // A day is added, because `now` is not the cluster's clock.
+        let expiredUntil = now.unixSeconds - Int64(Limits.eventLifetime.count / 1_000) + 86_400
         return CreationTime(unixSeconds: max(latest / 1_000, expiredUntil) + 1) ?? now
     }
 }

@@ -84,7 +84,7 @@ package enum Limits {
     /// keeps up with that many events per second.
     package static let eventLogBytes = 4 * 1024 * 1024
     /// The age at which an event is dropped, from cluster level 4 on.
-    static let eventLifetime = Milliseconds.seconds(30 * 86_400)
+    package static let eventLifetime = Milliseconds.seconds(30 * 86_400)
     /// Events go up to this much later, so that an idle group needs few entries for that.
     static let eventExpiryBatch = Milliseconds.seconds(3_600)
     /// How many chunks the use of an ended id searches for its subject: some hundred events.

@@ -8,6 +8,7 @@
 import ArgumentParser
 import HoldfastAdmin
 import HoldfastClient
+import HoldfastWire
 import Logging
 
 struct SessionCommand: AsyncParsableCommand {
@@ -225,9 +226,9 @@ struct SessionRevoke: AsyncParsableCommand {
     var by: String?
 
     func run() async throws {
-        // A bound browser's refresh cookie has its key after the token.
+        let text = readSecret(name)
         let input = String(
-            decoding: readSecret(name).utf8.prefix { $0 != UInt8(ascii: "~") },
+            decoding: RefreshSecret(parsingCookie: text.utf8)?.ascii ?? Array(text.utf8),
             as: UTF8.self
         )
         let token =

@@ -4,6 +4,8 @@
 //
 //     audited  a change and the user who requested it; creates an event only if it has an effect
 //     report   events from outside the state machine: member and key changes, refused requests
+//
+// The exception is `forgotten`, which `Forget.swift` creates in the group of its subject.
 
 import Bytes
 import HoldfastWire

@@ -53,6 +53,12 @@ struct KnownDevices {
 
     fileprivate init(subject: ArraySlice<UInt8>) { self.subject = subject }
 
+    /// Reads only the subject of a stored record.
+    fileprivate static func subject(in payload: [UInt8]) -> ArraySlice<UInt8> {
+        var reader = ByteReader(payload.dropFirst())
+        return (try? reader.readLengthPrefixed(limit: Limits.subjectBytes)) ?? []
+    }
+
     var deadline: MachineTime? { devices.last?.loggedInAt.advanced(by: Limits.deviceLifetime) }
 
     fileprivate mutating func logIn(_ digest: UInt64, _ assurance: UInt8, at now: MachineTime)
@@ -119,7 +125,9 @@ extension StateMachine {
     func devicesRecord(of subject: ArraySlice<UInt8>) -> RecordID? {
         let hash = hash(subject)
         for entry in deviceIndex.candidates(for: hash) where entry.hash == hash {
-            if devices(in: entry.record).subject == subject { return entry.record }
+            if KnownDevices.subject(in: records.payload(entry.record)) == subject {
+                return entry.record
+            }
         }
         return nil
     }
@@ -130,9 +138,7 @@ extension StateMachine {
         var tail = session.tail
         tail.device = logIn(digest, of: session)
         if tail.device?.status == .new {
-            var event = SessionEvent(.newDevice, session.handle, at: time)
-            (event.subject, event.reason, event.ip) = (session.subject, session.device, session.ip)
-            events.append(event)
+            report(.newDevice, of: session, session.device, session.ip)
             signals.newDevices &+= 1
         }
         let changed = session.with(tail)
@@ -163,7 +169,7 @@ extension StateMachine {
     }
 
     mutating func removeDevices(in record: RecordID) {
-        deviceIndex.remove(record, hash: hash(devices(in: record).subject))
+        deviceIndex.remove(record, hash: hash(KnownDevices.subject(in: records.payload(record))))
         records.remove(record)
     }
 }

@@ -144,9 +144,7 @@ extension StateMachine {
 
     private mutating func report(_ alert: PlaceAlert?, of session: SessionView, at place: Place) {
         guard let alert else { return }
-        var event = SessionEvent(alert == .moved ? .moved : .twoPlaces, session.handle, at: time)
-        (event.subject, event.reason, event.ip) = (session.subject, place.label, place.ip)
-        events.append(event)
+        report(alert == .moved ? .moved : .twoPlaces, of: session, place.label, place.ip)
         if alert == .moved { signals.moved &+= 1 } else { signals.twoPlaces &+= 1 }
     }
 }

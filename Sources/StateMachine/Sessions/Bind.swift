@@ -91,7 +91,7 @@ extension StateMachine {
         var binding = session.bindingRecord
         binding.key = DeviceKey(hash: bind.key, provenAt: time)
         store(SessionView(payload: SessionLayout.payload(of: next, with: binding)), in: record)
-        report(.renewed, of: session, "bound", [])
+        report(.renewed, of: session, "bound".utf8, [])
         return refreshed(next)
     }
 

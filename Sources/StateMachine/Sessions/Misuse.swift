@@ -78,11 +78,7 @@ extension StateMachine {
             binding.reportedAt = time
             return .ok
         }
-        var event = SessionEvent(.mismatch, view.handle, at: time)
-        event.subject = view.subject
-        event.reason = Array(mismatch.names.utf8)[...]
-        event.ip = ip
-        events.append(event)
+        report(.mismatch, of: view, mismatch.names.utf8, ip)
     }
 
     /// Records the first use of an ended id. If the id was rotated, the policy may also require

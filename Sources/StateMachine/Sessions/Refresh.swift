@@ -195,7 +195,8 @@ extension StateMachine {
         }
         counters.rotated &+= 1
         if refresh.isLogin || time.duration(since: session.issuedAt) >= Limits.reportInterval {
-            report(.renewed, of: session, refresh.isLogin ? "login" : "refresh", refresh.client.ip)
+            let reason = refresh.isLogin ? "login" : "refresh"
+            report(.renewed, of: session, reason.utf8, refresh.client.ip)
         }
         return refreshed(next, seed: refresh.seed)
     }
@@ -288,7 +289,7 @@ extension StateMachine {
         let ends = policy(of: session).reuse == .end
         var tail = session.tail
         if ends || tail.tokens?.isReported == false {
-            report(.usedAfterEnd, of: session, "refreshed", refresh.client.ip)
+            report(.usedAfterEnd, of: session, "refreshed".utf8, refresh.client.ip)
         }
         if ends {
             revoke(record, RevocationReason.reused.note, at: time)
@@ -302,11 +303,11 @@ extension StateMachine {
     mutating func report(
         _ kind: SessionEvent.Kind,
         of session: SessionView,
-        _ reason: String,
+        _ reason: some Sequence<UInt8>,
         _ ip: ArraySlice<UInt8>
     ) {
         var event = SessionEvent(kind, session.handle, at: time)
-        (event.subject, event.reason, event.ip) = (session.subject, Array(reason.utf8)[...], ip)
+        (event.subject, event.reason, event.ip) = (session.subject, ArraySlice(reason), ip)
         events.append(event)
     }
 

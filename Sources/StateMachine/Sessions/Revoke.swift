@@ -99,10 +99,10 @@ extension RevokeSubject {
 extension StateMachine {
     mutating func apply(_ revoke: RevokeSession) -> Outcome {
         guard isStorable(revoke.note) else { return .refused(.tooLarge) }
-        var revoke = revoke
         // After a binding the login's id is good for nothing else, so no lookup accepts it.
-        if let digest = revoke.digest, isLoginID(digest, of: revoke.handle) { revoke.digest = nil }
-        if let digest = revoke.digest, unexpiredRecord(revoke.handle, digest) == nil {
+        if let digest = revoke.digest, unexpiredRecord(revoke.handle, digest) == nil,
+            !isLoginID(digest, of: revoke.handle)
+        {
             return .revoked(0)
         }
         if let family = revoke.family, unexpiredRecord(revoke.handle, family: family) == nil {
