@@ -9,6 +9,9 @@ package struct ClusterConfiguration: Hashable, Sendable {
     /// Distinguishes this cluster from all others; stored in every data directory and sent in every
     /// peer frame.
     package var cluster: ClusterID
+    /// The id from which the certificate authorities are derived: that of this cluster, or of the
+    /// one whose authorities a restored cluster keeps.
+    package var authority: ClusterID
     /// Number of shard groups, over which all nodes distribute the 16,384 slots. It must never
     /// change once data exists.
     package var groupCount: Int

@@ -25,7 +25,12 @@ extension ClusterConfiguration {
     /// Parses the text of a configuration file; `file` is its name, for messages.
     package init(yaml: String, file: String) throws(ConfigurationError) {
         var root = try YAMLMapping(YAMLNode(parsing: yaml, file: file), file: file, path: "")
-        cluster = try Self.clusterID(&root)
+        cluster = try Self.clusterID(root.requiredText("cluster-id"), "cluster-id", in: root)
+        if let text = try root.text("authority-id") {
+            authority = try Self.clusterID(text, "authority-id", in: root)
+        } else {
+            authority = cluster
+        }
         let groups = try root.number("groups", in: 1...1_024)
         groupCount = groups ?? 12
         replicas = try root.number("replicas", in: 3...5)
@@ -107,16 +112,18 @@ extension ClusterConfiguration {
         return skips
     }
 
-    /// Reads the cluster id: 32 hexadecimal digits with optional hyphens, such as a UUID.
-    private static func clusterID(_ root: inout YAMLMapping) throws(ConfigurationError) -> ClusterID
-    {
-        let text = try root.requiredText("cluster-id")
+    /// Parses a cluster's id: 32 hexadecimal digits with optional hyphens, such as a UUID.
+    private static func clusterID(
+        _ text: String,
+        _ key: String,
+        in root: YAMLMapping
+    ) throws(ConfigurationError) -> ClusterID {
         let digits = text.filter { $0 != "-" }
         guard digits.utf8.count == 32, digits.allSatisfy(\.isHexDigit),
             let high = UInt64(digits.prefix(16), radix: 16),
             let low = UInt64(digits.suffix(16), radix: 16)
         else {
-            throw root.error("cluster-id", "must be 32 hexadecimal digits (hyphens allowed)")
+            throw root.error(key, "must be 32 hexadecimal digits (hyphens allowed)")
         }
         return ClusterID(high: high, low: low)
     }

@@ -20,6 +20,7 @@ extension ClusterConfiguration {
         var values: [String: AnyHashable] = [:]
         func set(_ key: String, _ value: some Hashable) { values[key] = AnyHashable(value) }
         set("cluster-id", cluster)
+        set("authority-id", authority == cluster ? nil : authority)
         set("groups", groupCount)
         set("replicas", replicas)
         set("reactors", reactors)

@@ -175,6 +175,19 @@ package struct EndedSessions: Hashable, Sendable {
         "# cluster \(cluster)" + (start.map { " \($0.kind.rawValue) \($0.time)" } ?? "")
     }
 
+    /// Returns the time from which a list that begins with these bytes has all events of `cluster`;
+    /// `nil` unless its first line is a complete header of that cluster.
+    static func start(of beginning: [UInt8], in cluster: String) -> CreationTime? {
+        let newline = UInt8(ascii: "\n")
+        let line = beginning.drop { $0 == newline }.prefix { $0 != newline }
+        let words = String(decoding: line, as: UTF8.self).split(separator: " ").map(String.init)
+        guard line.endIndex < beginning.count, words.starts(with: ["#", "cluster", cluster]) else {
+            return nil
+        }
+        if words.count == 3 { return CreationTime(unixSeconds: 0) }
+        return words.count == 5 ? CreationTime(words[4]) : nil
+    }
+
     /// Returns the line that says that all sessions which ended before `time` are above it. It is a
     /// comment, so that earlier releases and scripts skip it.
     package static func completenessComment(until time: CreationTime) -> String {

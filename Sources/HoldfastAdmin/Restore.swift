@@ -60,7 +60,8 @@ package struct Restore {
 
     package typealias Progress = (_ what: String, _ done: Int, _ total: Int) -> Void
 
-    private let file: String
+    private let input: BackupInput
+    private var file: String { input.name }
     /// Keys files for reading the backup, besides the configuration's.
     private let oldKeys: [String]
     private let configuration: ClusterConfiguration
@@ -84,7 +85,7 @@ package struct Restore {
         splitsGroups: Bool = false,
         progress: @escaping Progress
     ) {
-        self.file = file
+        input = BackupInput(file)
         self.oldKeys = oldKeys
         self.configuration = configuration
         self.node = node
@@ -106,23 +107,20 @@ package struct Restore {
     /// Validates the backup and the target, then creates the data directory.
     package func run() throws(StartError) -> Summary {
         let keys = try configuration.atRest.loadKeys()
-        guard access(file, R_OK) == 0 else {
-            let reason = String(cString: strerror(errno))
-            throw .reason(.usage("\(file) cannot be read: \(reason)"))
-        }
-        guard FileStatus(file)?.isRegular == true else {
-            throw .reason(.usage("\(file) is not a regular file; copy the backup to one"))
-        }
         do {
             _ = try configuration.planner(for: configuration.nodes)
-            let backup = try BackupReader(path: file, keys: keysForBackup(keys.ring))
+            let backup = try input.open(
+                keys.ring,
+                of: configuration.atRest.source,
+                oldKeys: oldKeys
+            )
             try check(backup.header)
             if case .listed(let list) = ending { try check(list, of: backup.header) }
             guard try StagedDirectory.isVacant(directory) else { throw notEmpty }
             var levels: Set<ClusterLevel> = []
             for group in groups.prefix(backup.header.groupCount) {
                 progress("groups read", Int(group.rawValue), backup.header.groupCount)
-                let machine = try loadStateMachine(of: group, in: backup)
+                let machine = try backup.stateMachine(of: group)
                 if group.rawValue == 0 { try checkFirstDatabase(isTogether: machine.isTogether) }
                 levels.insert(machine.level)
             }
@@ -135,43 +133,15 @@ package struct Restore {
                 )
             }
             return try createDirectory(backup, keys)
-        } catch LogStoreError.missingKey(let key, _) {
-            throw .reason(
-                .configuration(
-                    "\(file) is sealed with the key \(key), which the configuration's keys lack: "
-                        + "pass --keys with a file that has it. 'holdfast keys remove' has kept it "
-                        + "as \(RemovedKeys(of: "FILE").path(of: key)), if it was removed"
-                )
-            )
         } catch let error as PlacementError {
             throw .reason(.configuration("the groups cannot be placed: \(error)"))
-        } catch let error as LogStoreError {
-            throw .reason(FatalReason(error))
-        } catch let error as StartError {
-            throw error
         } catch {
-            throw .reason(.disk("\(error)"))
+            throw input.failure(error)
         }
     }
 
     private var groups: [GroupID] {
         (0..<configuration.groupCount).map { GroupID(UInt16($0)) }
-    }
-
-    /// Returns all keys that may open the backup. The new directory needs none of the old ones.
-    private func keysForBackup(_ ring: KeyRing?) throws(StartError) -> SealingKeys {
-        var old: [KeyRing] = []
-        do throws(KeySourceError) {
-            for path in oldKeys { old.append(try KeyFile.read(path)) }
-        } catch .missingFile(let path) {
-            throw .reason(.usage("--keys names \(path), which does not exist"))
-        } catch {
-            throw .reason(FatalReason(error))
-        }
-        if case .file(let path) = configuration.atRest.source {
-            old += RemovedKeys(of: path).readable()
-        }
-        return SealingKeys(ring, seals: false, oldRings: old)
     }
 
     // MARK: Validation
@@ -211,16 +181,6 @@ package struct Restore {
 
     private var notEmpty: StartError {
         .reason(.refused("\(directory) is not empty; restore needs an empty or new directory"))
-    }
-
-    private func loadStateMachine(
-        of group: GroupID,
-        in backup: BackupReader
-    ) throws(LogStoreError) -> StateMachine {
-        try StateMachine.load(
-            from: { (consume) throws(LogStoreError) in try backup.sections(of: group, consume) },
-            invalid: { backup.invalid(group, $0) }
-        )
     }
 
     private func check(
@@ -272,8 +232,8 @@ package struct Restore {
             let (count, oldCount) = (restore.configuration.groupCount, backup.header.groupCount)
             let old = number / (count / oldCount)
             let position = backup.position(of: GroupID(UInt16(old)))
-            let load = { [restore, backup] (group: Int) throws(LogStoreError) in
-                try restore.loadStateMachine(of: GroupID(UInt16(group)), in: backup)
+            let load = { [backup] (group: Int) throws(LogStoreError) in
+                try backup.stateMachine(of: GroupID(UInt16(group)))
             }
             guard count > oldCount else { return (try load(old), position) }
             let machine =
@@ -394,13 +354,6 @@ package struct Restore {
                 summary.withoutSession += 1
             }
         }
-    }
-}
-
-extension BackupHeader {
-    /// When the backup was taken; 1970 if the time is invalid.
-    fileprivate var taken: CreationTime {
-        CreationTime(unixSeconds: Int64(clamping: takenAt / 1_000)) ?? CreationTime(unixSeconds: 0)!
     }
 }
 

@@ -157,6 +157,10 @@ extension LogStoreError: CustomStringConvertible {
             "\(file) is a backup of format \(version), but this version only supports format "
                 + "\(BackupFormat.version). Nothing was restored from it. Restore it with the "
                 + "version of Holdfast that wrote it."
+        case .damage(.backup(let file, let offset, .truncated)):
+            "\(file) is not an intact backup: it is cut short in the part that begins at byte "
+                + "\(offset). Nothing was restored from it. Check the program that wrote or copied "
+                + "it, or use another copy."
         case .damage(.backup(let file, let offset, let error)):
             "\(file) is not an intact backup: it is damaged at byte \(offset) or soon after "
                 + "(\(error)). Nothing was restored from it. Use another copy of it."

@@ -1,13 +1,12 @@
-// Implements `holdfast backup` and `holdfast restore`: saves a cluster's sessions and values to a
-// file, and creates a new cluster from it.
+// Implements `holdfast backup`: saves a cluster's sessions and values to a file or a pipe.
 
 import ArgumentParser
 import ClusterConfig
 import ClusterStatus
 import Glibc
 import HoldfastAdmin
+import LogStore
 import NodeBasics
-import Sealing
 import UnixSignals
 
 struct Backup: AsyncParsableCommand {
@@ -19,20 +18,37 @@ struct Backup: AsyncParsableCommand {
             encrypts its data, the file is encrypted with the same keys: keep a copy of them too, \
             since the backup cannot be read without them.
 
+            The cluster records the time of a backup that is in a file, for its metrics. It does \
+            not for '-', because the reader may fail to store it: read the stored copy back with \
+            'holdfast verify - --record'. '-' needs the backup's size in $TMPDIR, or else in \
+            /var/tmp, and prints its messages to standard error.
+
             A cluster that has lost a majority of its disks is unavailable. With --from, the \
             backup contains the data of one of its nodes; what was acknowledged without that node \
             is missing.
 
             Exit codes: 0 done, 1 the cluster does not answer as expected, 64 wrong arguments, 65 \
-            a node's data is damaged, 73 a process has the directory open, 74 the file cannot be \
-            written, 78 the configuration is another cluster's, 130 interrupted.
+            a node's data is damaged, 73 a process has the directory open, 74 the file or the pipe \
+            cannot be written, 78 the configuration is another cluster's, 130 interrupted.
             """
     )
 
     @OptionGroup var cluster: ClusterOptions
 
-    @Argument(help: "The file to create.", completion: .file())
+    @Argument(
+        help: "The file to create, '-' for standard output, or with --keep a directory.",
+        completion: .file()
+    )
     var file: String
+
+    @Option(
+        help: """
+            Create a file named by the cluster and the time in the directory. When it is complete, \
+            keep only this many of the cluster's backups with such names, and the lists of logouts \
+            that they need.
+            """
+    )
+    var keep: Int?
 
     @Option(
         help: """
@@ -52,245 +68,142 @@ struct Backup: AsyncParsableCommand {
         guard from.isEmpty || cluster.nodes.isEmpty else {
             throw ValidationError("--from needs --config and cannot be combined with --node")
         }
-        guard access(file, F_OK) != 0 else {
-            throw ValidationError("\(file) exists already")
+        guard !isPipe || isatty(STDOUT_FILENO) == 0 else {
+            throw ValidationError(
+                "a backup is not written to a terminal: redirect standard output, or name a file"
+            )
+        }
+        guard let keep else {
+            guard isPipe || access(file, F_OK) != 0 else {
+                throw ValidationError("\(file) exists already")
+            }
+            return
+        }
+        guard keep >= 1 else { throw ValidationError("--keep must be at least 1") }
+        guard from.isEmpty else { throw ValidationError("--keep and --from cannot be combined") }
+        guard !isPipe, !file.isEmpty, access(file + "/", F_OK) == 0 else {
+            throw ValidationError("--keep needs a directory that exists, but '\(file)' is none")
         }
     }
 
+    private var isPipe: Bool { file == BackupInput.pipe }
+
     func run() async throws {
         let knownCluster = await from.isEmpty ? cluster.connect() : cluster.discover()
+        let started = ContinuousClock.now
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
-        let signalHandler = Task { [file] in
+        let directory = keep == nil ? nil : BackupDirectory(file, of: knownCluster)
+        let outgoing = isPipe ? createOutgoing() : nil
+        let path = outgoing?.path ?? directory?.newBackup ?? file
+        let signalHandler = Task {
             for await signal in signals {
-                BackupRun.abandon(file)
+                BackupRun.abandon(path)
+                outgoing?.remove()
                 // The exit code that shells use for signals.
                 _exit(128 + signal.rawValue)
             }
         }
         defer { signalHandler.cancel() }
-        var bar = ProgressBar()
-        let started = ContinuousClock.now
         let size: UInt64
         do {
-            if !from.isEmpty {
-                size = try await Salvage(cluster.file.load(), from: from) {
-                    bar.show($0, $1, of: $2)
-                }.run(to: file)
-            } else if let run = BackupRun(knownCluster, progress: { bar.show($0, $1, of: $2) }) {
-                size = try await run.run(to: file)
-            } else {
-                fail(
-                    .usage(
-                        "the nodes run a release that does not report the cluster's id: use "
-                            + "--config instead of --node"
-                    )
-                )
-            }
-        } catch BackupError.cluster(let text) {
-            bar.clear()
-            reportError(text)
-            throw ExitCode(1)
-        } catch BackupError.reason(let reason), StartError.reason(let reason) {
-            bar.clear()
-            fail(reason)
-        }
-        bar.clear()
-        let groups = knownCluster.groupCount
-        guard !json else {
-            return printOutput("{\"file\":\(file.quoted),\"groups\":\(groups),\"bytes\":\(size)}")
-        }
-        let seconds = (ContinuousClock.now - started).components.seconds
-        printOutput("\(file): \(groups) groups, \(size) bytes, in \(seconds) s")
-    }
-}
-
-struct RestoreCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "restore",
-        abstract: "Creates a node's data directory for a new cluster from a backup.",
-        discussion: """
-            Give the new cluster a configuration with a new 'cluster-id', the same number of \
-            groups as the old one (or see --groups) and, if the backup is encrypted, its keys. Run \
-            this for every node, with the same file and the same options, before you start any of \
-            them.
-
-            Sessions that ended after the backup was taken are valid in it. End them with \
-            --revoked, or all sessions with --end-all. 'holdfast session events --handles' writes \
-            the file for --revoked; a file with a gap is refused. The output says up to when the \
-            file is known to be complete. Policies are those of the backup.
-
-            A restored node refuses nodes that were not restored from the same backup with the \
-            same options. To add a node that gets its data from the restored ones, start it with \
-            --join or 'join: true'. All nodes of the configuration are members, also those.
-
-            Exit codes: 0 done, 64 wrong arguments, 65 the backup is damaged, 73 the directory is \
-            not empty, 74 a disk cannot be read or written, 78 the configuration does not match, \
-            or a key is missing.
-            """
-    )
-
-    @OptionGroup var cluster: ConfigurationOptions
-
-    @Argument(help: "The backup.", completion: .file())
-    var file: String
-
-    @Option(help: "The node's name in the configuration.")
-    var node: String
-
-    @Option(help: "The directory to create. Default: the node's configured data directory.")
-    var data: String?
-
-    @Option(
-        help:
-            "A file of sessions ended since the backup, one per line: HANDLE or 'HANDLE rotated'."
-    )
-    var revoked: String?
-
-    @Option(
-        help: """
-            Split the backup's groups into this many: a multiple of their number, and the 'groups' \
-            of the new configuration.
-            """
-    )
-    var groups: Int?
-
-    @Option(
-        help: """
-            A further keys file for reading the backup, such as one that 'keys remove' wrote. Not \
-            needed if that is still beside the configuration's keys file. Can be repeated.
-            """,
-        completion: .file()
-    )
-    var keys: [String] = []
-
-    @Flag(help: "End all sessions, and delete all session keys; other keys are kept.")
-    var endAll = false
-
-    @Flag(help: "Print one JSON object instead of text.")
-    var json = false
-
-    func validate() throws {
-        guard revoked == nil || !endAll else {
-            throw ValidationError("--revoked and --end-all cannot be combined")
-        }
-    }
-
-    func run() throws {
-        let configuration = cluster.load()
-        guard let nodeConfiguration = configuration.node(named: node) else {
-            let names = configuration.nodes.map(\.name).joined(separator: ", ")
-            throw ValidationError("the configuration has no node '\(node)'; its nodes are \(names)")
-        }
-        if let groups, groups != configuration.groupCount {
-            fail(
-                .configuration(
-                    "--groups is \(groups), but the configuration has "
-                        + "\(configuration.groupCount) groups"
-                )
-            )
-        }
-        var bar = ProgressBar()
-        let directory = data ?? nodeConfiguration.defaultDirectory
-        let ending = ending()
-        let restore = Restore(
-            file: file,
-            oldKeys: keys,
-            configuration: configuration,
-            node: nodeConfiguration,
-            directory: directory,
-            ending: ending,
-            splitsGroups: groups != nil,
-            progress: { bar.show($0, $1, of: $2) }
-        )
-        let summary: Restore.Summary
-        do {
-            summary = try restore.run()
-        } catch .reason(let reason) {
-            bar.clear()
-            fail(reason)
-        }
-        bar.clear()
-        if revoked != nil, summary.ended == 0 {
-            reportError("no session in the list is live in the backup: is it the right list?")
-        }
-        var completeUntil: CreationTime?
-        if case .listed(let list) = ending {
-            completeUntil = list.completeUntil(in: summary.cluster)
-        }
-        if let completeUntil, completeUntil.unixSeconds < summary.takenAt {
-            reportError(
-                "warning: the list is known to be complete only until \(completeUntil), which is "
-                    + "before the backup: sessions that ended after the backup may be valid again. "
-                    + "Restore into an empty directory with a newer list, or with --end-all"
-            )
-        }
-        if let transport = configuration.transport, transport.files == nil {
-            reportError("clients with TLS need the new cluster's authority: 'holdfast certs ca'")
-        }
-        printOutput(json ? [summary.json(completeUntil)] : summary.lines(directory, ending))
-    }
-
-    private func ending() -> Restore.Ending {
-        if endAll { return .all }
-        guard let revoked else { return .none }
-        do throws(FileText.ReadError) {
-            let text = try FileText.read(revoked, bytesMax: Self.revokedBytesMax)
-            do throws(EndedSessions.Problem) {
-                return .listed(try EndedSessions(text))
-            } catch {
-                fail(.usage("\(revoked): \(error)"))
-            }
+            size = try await write(knownCluster, to: path)
+            if let outgoing { try await send(outgoing) }
         } catch {
-            fail(.usage("\(revoked) cannot be read: \(error.reason)"))
+            outgoing?.remove()
+            switch error {
+            case .cluster(let text):
+                reportError(text)
+                throw ExitCode(1)
+            case .reason(let reason): fail(reason)
+            }
+        }
+        var result = Outcome(
+            file: isPipe ? file : path,
+            groups: knownCluster.groupCount,
+            size: size,
+            seconds: (ContinuousClock.now - started).components.seconds
+        )
+        if !isPipe, from.isEmpty { result.isRecorded = await knownCluster.recordBackup() }
+        if let directory, let keep {
+            let pruning = directory.prune(keeping: keep)
+            for problem in pruning.problems { reportError("warning: \(problem)") }
+            result.deleted = pruning.deleted
+        }
+        let lines = json ? [result.json] : result.lines
+        if isPipe { printToStandardError(lines) } else { printOutput(lines) }
+    }
+
+    /// Writes the backup to a file, and returns its size.
+    private func write(_ known: KnownCluster, to path: String) async throws(BackupError) -> UInt64 {
+        var bar = ProgressBar()
+        defer { bar.clear() }
+        guard from.isEmpty else {
+            do {
+                return try await Salvage(cluster.file.load(), from: from) {
+                    bar.show($0, $1, of: $2)
+                }.run(to: path)
+            } catch {
+                switch error {
+                case .reason(let reason): throw .reason(reason)
+                }
+            }
+        }
+        guard let run = BackupRun(known, progress: { bar.show($0, $1, of: $2) }) else {
+            throw .reason(
+                .usage(
+                    "the nodes run a release that does not report the cluster's id: use "
+                        + "--config instead of --node"
+                )
+            )
+        }
+        return try await run.run(to: path)
+    }
+
+    private func createOutgoing() -> OutgoingBackup {
+        do {
+            return try OutgoingBackup()
+        } catch {
+            fail(FatalReason(error))
         }
     }
 
-    /// Maximum size of the `--revoked` file: enough for twenty million handles.
-    private static let revokedBytesMax = 1024 * 1024 * 1024
+    private func send(_ outgoing: OutgoingBackup) async throws(BackupError) {
+        // Otherwise a closed pipe would kill the process without a message.
+        signal(SIGPIPE, SIG_IGN)
+        let code: CInt
+        do {
+            code = try await outgoing.send(to: STDOUT_FILENO)
+        } catch {
+            throw .reason(FatalReason(error))
+        }
+        guard code != 0 else { return }
+        throw .reason(
+            .disk(
+                "standard output cannot be written: \(String(cString: strerror(code))). The backup "
+                    + "there is incomplete: delete it, check its destination, and run this again"
+            )
+        )
+    }
 }
 
-extension Restore.Summary {
-    private var firstDatabase: String { isTogether ? "together" : "spread" }
+/// What a backup has done.
+private struct Outcome {
+    var file: String
+    var groups: Int
+    var size: UInt64
+    var seconds: Int64
+    var isRecorded = false
+    var deleted: [String] = []
 
-    fileprivate func lines(_ directory: String, _ ending: Restore.Ending) -> [String] {
-        let taken = CreationTime(unixSeconds: takenAt).map { "\($0)" } ?? "an unknown time"
-        var lines = [
-            "\(directory): \(groupCount) groups, \(sessions) sessions, \(values) values",
-            "from the backup of \(taken), of cluster \(cluster)",
-            "database 0 is \(firstDatabase), as in the backup",
-        ]
-        if case .none = ending {
-            lines.append(
-                "sessions ended after the backup are valid again: see --revoked, --end-all"
-            )
-        } else {
-            lines.append("ended \(ended) sessions; \(unknown) handles are not in the backup")
-        }
-        if case .listed(let list) = ending {
-            lines.append(
-                list.completeUntil(in: cluster).map {
-                    "the list is complete until \($0): sessions that ended later may be valid again"
-                } ?? "it is unknown up to when the list is complete: it does not say"
-            )
-        }
-        if uncoveredKeys > 0 {
-            lines.append(
-                "warning: no rule of 'holdfast session-keys' covers \(uncoveredKeys) keys "
-                    + "of the backup, or a rule of their database was removed or changed later. "
-                    + "If they are sessions of a middleware, later logouts are "
-                    + "undone: delete them, or send FLUSHDB, before clients connect. They are in "
-                    + uncoveredDatabases.sorted().map { "database \($0)" }.joined(separator: ", ")
-            )
-        }
-        lines.append("restored state \(state): it must be the same on every node")
-        return lines
+    var lines: [String] {
+        let name = file == BackupInput.pipe ? "standard output" : file
+        return ["\(name): \(groups) groups, \(size) bytes, in \(seconds) s"]
+            + deleted.map { "deleted \($0)" }
     }
 
-    fileprivate func json(_ completeUntil: CreationTime?) -> String {
-        "{\"cluster\":\(cluster.quoted),\"takenAt\":\(takenAt),\"groups\":\(groupCount)"
-            + ",\"sessions\":\(sessions),\"values\":\(values),\"ended\":\(ended)"
-            + ",\"unknown\":\(unknown),\"state\":\(state.quoted)"
-            + ",\"database0\":\(firstDatabase.quoted),\"uncoveredKeys\":\(uncoveredKeys)"
-            + ",\"listCompleteUntil\":\(completeUntil?.unixSeconds.description ?? "null")}"
+    var json: String {
+        "{\"file\":\(file.quoted),\"groups\":\(groups),\"bytes\":\(size)"
+            + ",\"recorded\":\(isRecorded)"
+            + ",\"deleted\":[\(deleted.map(\.quoted).joined(separator: ","))]}"
     }
 }

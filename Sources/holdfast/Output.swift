@@ -31,10 +31,13 @@ private func writeOutput(_ text: String) -> CInt {
 }
 
 /// Prints an error or a notice to standard error.
-func reportError(_ text: String) {
-    let line = Array("holdfast: \(TerminalText.line(text))\n".utf8)
+func reportError(_ text: String) { printToStandardError(["holdfast: \(text)"]) }
+
+/// Prints lines to standard error, as when standard output carries a backup.
+func printToStandardError(_ lines: [String]) {
+    let bytes = Array(lines.map { TerminalText.line($0) + "\n" }.joined().utf8)
     // If standard error is closed, the error cannot be reported.
-    _ = line.withUnsafeBytes { write(STDERR_FILENO, $0.baseAddress, $0.count) }
+    _ = bytes.withUnsafeBytes { write(STDERR_FILENO, $0.baseAddress, $0.count) }
 }
 
 /// Prints the reason and ends the process with its exit code.

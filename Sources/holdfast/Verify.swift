@@ -1,57 +1,83 @@
-// Implements `holdfast verify`: checks a data directory.
+// Implements `holdfast verify`: checks a data directory. `VerifyBackup.swift` checks a backup.
 
 import ArgumentParser
 import ClusterConfig
+import Glibc
 import HoldfastAdmin
 import NodeBasics
 import Sealing
 
-struct Verify: ParsableCommand {
+struct Verify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Checks the data directory of a stopped node without changing it.",
+        abstract: "Checks a backup, or the data directory of a stopped node, without changing it.",
         discussion: """
-            Reads the whole log and all snapshots. Lists damaged data in the order of its \
-            position, and says whether the node would start with it.
+            For a directory, reads the whole log and all snapshots. Lists damaged data in the \
+            order of its position, and says whether the node would start with it.
 
-            Exit codes: 0 no damage, 65 damaged data, 73 a process has the directory open or \
-            another version wrote it, 74 it cannot be read, 78 a key is missing.
+            For a backup, decrypts and loads every group, as a restore does. A backup from \
+            standard input needs its size in $TMPDIR, or else in /var/tmp.
+
+            Exit codes: 0 no damage, 1 --record refuses the backup, 64 wrong arguments, 65 damaged \
+            data, 69 no --node answers, 73 a process has the directory open or another version \
+            wrote it, 74 it cannot be read, 78 a key is missing.
             """
     )
 
-    @Argument(help: "The data directory.")
-    var directory: String
+    @Argument(
+        help: "A data directory, a backup, or '-' for a backup from standard input.",
+        completion: .file()
+    )
+    var path: String
 
     @Option(help: "The keys file, if the data is encrypted.")
     var keys: String?
 
-    @OptionGroup var file: ConfigurationOptions
+    @Flag(
+        help: """
+            Report an intact backup to its cluster as the last good one. It must be at most two \
+            hours old. Only this option connects to the cluster.
+            """
+    )
+    var record = false
+
+    @OptionGroup var cluster: ClusterOptions
 
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
     func validate() throws {
-        guard keys == nil || file.config == nil else {
+        guard keys == nil || cluster.file.config == nil else {
             throw ValidationError("--keys and --config cannot be combined")
         }
+        guard isBackup || !record else {
+            throw ValidationError("--record needs a backup, but \(path) is a directory or missing")
+        }
+    }
+
+    private var isBackup: Bool {
+        var status = stat()
+        return path == BackupInput.pipe
+            || stat(path, &status) == 0 && status.st_mode & S_IFMT != S_IFDIR
     }
 
     private var source: KeySource? {
         if let keys { return .file(keys) }
-        return file.path == nil ? nil : file.load().atRest.source
+        return cluster.file.path == nil ? nil : cluster.file.load().atRest.source
     }
 
-    func run() throws {
+    func run() async throws {
         let source = source
+        guard !isBackup else { return try await verifyBackup(keys: source) }
         var bar = ProgressBar()
         let check: DataCheck
         do {
-            check = try DataCheck.run(directory, keys: source) { bar.show($0, $1, of: $2) }
+            check = try DataCheck.run(path, keys: source) { bar.show($0, $1, of: $2) }
         } catch .reason(let reason) {
             bar.clear()
             fail(reason)
         }
         bar.clear()
-        printOutput(json ? [check.json] : check.lines(directory))
+        printOutput(json ? [check.json] : check.lines(path))
         if !check.problems.isEmpty { throw ExitCode(65) }
     }
 }

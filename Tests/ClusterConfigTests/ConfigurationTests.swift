@@ -110,6 +110,19 @@ struct ConfigurationTests {
         #expect(try ClusterConfiguration(yaml: yaml, file: "c.yaml").gateway.cookie == "null")
     }
 
+    @Test("'authority-id' is a cluster's id, by default the own")
+    func authority() throws {
+        let plain = try ClusterConfiguration(yaml: good, file: "c.yaml")
+        #expect(plain.authority == plain.cluster)
+        let yaml = good + "\nauthority-id: 00000000-0000-0000-0000-00000000002a"
+        let restored = try ClusterConfiguration(yaml: yaml, file: "c.yaml")
+        #expect(restored.authority.low == 42 && restored.cluster == plain.cluster)
+        #expect(restored.differences(from: plain, for: "n1") == ["authority-id"])
+        #expect(
+            errorText("groups: 8", "authority-id: old")?.contains("'authority-id' must") == true
+        )
+    }
+
     @Test("'transport.names' are names and addresses that a certificate can contain")
     func certificateNames() throws {
         let names = "[LB.example.com., '*.a.test', holdfast.internal, 10.0.0.5, '[::2]']"
@@ -254,7 +267,7 @@ struct ConfigurationTests {
             ),
             (
                 "groups: 8", "shards: 8",
-                "c.yaml:2: 'shards' is not known; allowed here: at-rest, cluster-id, "
+                "c.yaml:2: 'shards' is not known; allowed here: at-rest, authority-id, cluster-id, "
                     + "database-0, disk, gateway, groups, limits, listed-scripts, log-level, "
                     + "max-clock-drift, nodes, reactors, "
                     + "reads, replicas, scripts, sentinel-name, skip-commands, snapshot, timing, "

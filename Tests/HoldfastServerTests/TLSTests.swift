@@ -73,7 +73,9 @@ struct TLSTests {
     private let cluster = ClusterID(high: 1, low: 2)
     private let keys = KeyRing(active: .now)
 
-    private func contexts(_ keys: KeyRing) throws -> TLSContexts {
+    private func contexts(_ keys: KeyRing, restoredAs restored: ClusterID? = nil) throws
+        -> TLSContexts
+    {
         let node = NodeConfiguration(
             name: "n1",
             id: NodeID(1),
@@ -83,7 +85,14 @@ struct TLSTests {
             peerPort: 3
         )
         let names = ["lb.example.com", "*.pods.example.com"]
-        return try TLSContexts(of: node, in: cluster, keys, names: names, at: Date())
+        return try TLSContexts(
+            of: node,
+            in: restored ?? cluster,
+            authority: cluster,
+            keys,
+            names: names,
+            at: Date()
+        )
     }
 
     @Test("a name must be in the certificate, even if the address is")
@@ -108,6 +117,17 @@ struct TLSTests {
         let other = try contexts(KeyRing(active: .now))
         let link = try Link(other.outbound, to: contexts(keys).clientListener, host: "localhost")
         #expect(try link.problem()?.contains("not from a trusted authority") == true)
+    }
+
+    @Test("with the old authority, a restored node passes for clients, but not as an old node")
+    func keptAuthority() throws {
+        let old = try contexts(keys)
+        let restored = try contexts(keys, restoredAs: ClusterID(high: 3, low: 4))
+        let client = try Link(old.outbound, to: restored.clientListener, host: "n1.example.com")
+        #expect(try client.problem() == nil)
+        let name = NodeName.of(NodeID(1), in: cluster)
+        let peer = try Link(old.outbound, to: restored.peerListener, host: name)
+        #expect(try peer.problem()?.contains("other names") == true)
     }
 
     @Test("TLS 1.2 needs ECDHE and an AEAD cipher")

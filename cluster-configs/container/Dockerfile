@@ -12,7 +12,7 @@ RUN --mount=type=bind,target=/dist \
     groupadd --gid 10001 holdfast \
     && useradd --uid 10001 --gid 10001 --home-dir /var/lib/holdfast --no-create-home --shell /usr/sbin/nologin holdfast \
     && install -d -o 10001 -g 10001 -m 0755 /etc/holdfast \
-    && install -d -o 10001 -g 10001 -m 0700 /var/lib/holdfast \
+    && install -d -o 10001 -g 10001 -m 0700 /var/lib/holdfast /var/backups/holdfast \
     && apt-get update \
     && apt-get install -y --no-install-recommends wget /dist/holdfast_*_"$(dpkg --print-architecture)".deb \
     && apt-get clean \

@@ -130,6 +130,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has refused its configuration, keys or certificate, and may not start again"
 
+      # For hourly backups, as the package and the manifests take them. With another schedule, change the hours.
+      # A node that is cut off has an old time, so the latest counts.
+      - alert: HoldfastBackupOld
+        expr: time() - (max by (job) (holdfast_last_backup_timestamp_seconds) > 0) > 3 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the last good backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+
+      - alert: HoldfastNoBackup
+        expr: max by (job) (holdfast_last_backup_timestamp_seconds) == 0
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has recorded no backup"
+
       - alert: HoldfastReplicaRepairs
         expr: holdfast_groups_repairing > 0
         for: 15m

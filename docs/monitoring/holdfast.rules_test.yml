@@ -20,8 +20,30 @@ tests:
       - {series: 'holdfast_request_duration_seconds_count{kind="read", job="holdfast", instance="n1"}', values: '0+6000x300'}
       - {series: 'holdfast_unknown_ids_total{job="holdfast", instance="n1"}', values: '0+200x300'}
       - {series: 'holdfast_build_info{version="1", job="holdfast", instance="n1"}', values: '1x300'}
+      - {series: 'holdfast_last_backup_timestamp_seconds{job="holdfast", instance="n1"}', values: '0x59 3600x119 10800x120'}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 290m, exp_samples: []}
+
+  - name: backups that have stopped, that never began, and a node that has missed the last one
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_last_backup_timestamp_seconds{job="holdfast-stopped", instance="n1"}', values: '60x240'}
+      - {series: 'holdfast_last_backup_timestamp_seconds{job="holdfast-never", instance="n1"}', values: '0x240'}
+      - {series: 'holdfast_last_backup_timestamp_seconds{job="holdfast-well", instance="n1"}', values: '60x119 7200x120'}
+      - {series: 'holdfast_last_backup_timestamp_seconds{job="holdfast-well", instance="n2"}', values: '60x240'}
+    alert_rule_test:
+      - {eval_time: 179m, alertname: HoldfastBackupOld, exp_alerts: []}
+      - {eval_time: 179m, alertname: HoldfastNoBackup, exp_alerts: []}
+      - eval_time: 211m
+        alertname: HoldfastBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast-stopped}
+            exp_annotations: {summary: "the last good backup of holdfast-stopped is 3h 30m 0s old"}
+      - eval_time: 211m
+        alertname: HoldfastNoBackup
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast-never}
+            exp_annotations: {summary: "holdfast-never has recorded no backup"}
 
   - name: a node that is down, and a group that no other node can lead
     interval: 1m

@@ -6,6 +6,7 @@
 
 PROGRAMS=(holdfast holdfastd)
 DEBIAN=$ROOT/cluster-configs/debian
+UNITS=(holdfast.service holdfast-backup.service holdfast-backup.timer holdfast-logouts.service)
 WORK=$CACHE/work
 BYTES_MAX=40000000
 
@@ -83,7 +84,7 @@ collect_documents() {
     # By their names, so that no keys file that somebody created beside the manifests is shipped.
     (cd "$ROOT" && cp -r --parents --no-preserve=mode README.md SECURITY.md CHANGELOG.md docs \
         cluster-configs/container/{Dockerfile,compose.yaml} \
-        cluster-configs/kubernetes/{kustomization,services,statefulset,budget,holdfast}.yaml "$docs")
+        cluster-configs/kubernetes/{kustomization,services,statefulset,budget,backup,holdfast}.yaml "$docs")
     write_manuals "$1/share/man/man1"
     for program in "${PROGRAMS[@]}"; do
         "$BIN/$program" --generate-completion-script bash | sed '1{/^#!/d}' >"$1/share/bash-completion/completions/$program"
@@ -95,11 +96,13 @@ collect_documents() {
 # The archive has the layout of /usr/local.
 write_archive() {
     local name=holdfast-$VERSION-linux-$ARCH
-    local tree=$WORK/$name
+    local tree=$WORK/$name unit
     cp -al "$WORK/usr" "$tree"
     install -m 644 "$ROOT/LICENSE" "$tree/share/doc/holdfast"
     mkdir -p "$tree/lib/systemd/system"
-    sed 's|/usr/|/usr/local/|g' "$DEBIAN/holdfast.service" >"$tree/lib/systemd/system/holdfast.service"
+    for unit in "${UNITS[@]}"; do
+        sed 's|/usr/|/usr/local/|g' "$DEBIAN/$unit" >"$tree/lib/systemd/system/$unit"
+    done
     tar -C "$WORK" --create --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$name" \
         | gzip -n "-$GZIP_LEVEL" >"$WORK/dist/$name.tar.gz"
 }
@@ -109,7 +112,7 @@ write_package() {
     mkdir -p "$tree/DEBIAN"
     mv "$WORK/usr" "$tree"
     mv "$tree"/usr/share/zsh/{site-functions,vendor-completions}
-    install -D -m 644 "$DEBIAN/holdfast.service" "$tree/lib/systemd/system/holdfast.service"
+    install -D -m 644 -t "$tree/lib/systemd/system" "${UNITS[@]/#/$DEBIAN/}"
     install -D -m 644 "$DEBIAN/needrestart.conf" "$tree/etc/needrestart/conf.d/holdfast.conf"
     install -D -m 644 "$DEBIAN/lintian-overrides" "$tree/usr/share/lintian/overrides/holdfast"
     install -m 755 "$DEBIAN"/{postinst,prerm,postrm} "$tree/DEBIAN"

@@ -14,6 +14,7 @@ Steps = Callable[..., None]
 # Pages whose code is not run here, and why.
 EXCLUDED = {
     "audit": "its commands only read a cluster, and write to the machine's logs",
+    "backup-service": "needs machines with systemd: scripts/package --test disaster runs its commands",
     "containers": "needs an image and a container runtime: see scripts/package --test",
     "erasure": "needs unencrypted disks to search: scripts/places runs its commands",
     "install": "needs machines with apt and systemd: see scripts/package --test",

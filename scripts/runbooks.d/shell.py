@@ -14,7 +14,7 @@ from pages import Failed
 
 WAIT_SECONDS = 60
 # A line that a page gains must not change this machine by mistake.
-PROGRAMS = {"holdfast", "holdfastd", "redis-cli", "kill", "sed", "openssl"}
+PROGRAMS = {"holdfast", "holdfastd", "redis-cli", "kill", "sed", "openssl", "grep", "head", "rclone", "weed"}
 MACHINE_PATH = re.compile(r"(?<![\w.])/(dev|etc|home|opt|root|run|srv|usr|var)\b")
 Result = TypeVar("Result")
 
@@ -58,6 +58,7 @@ class Shell:
         self.record(f"$ {line}\n")
         # HOLDFAST_CONFIG keeps a command without --config away from /etc/holdfast.
         variables = [f"PATH={programs}:{os.environ['PATH']}", "HOLDFAST_CONFIG=CONFIG", "SWIFT_BACKTRACE=enable=no"]
+        variables += ["RCLONE_CONFIG=rclone.conf", f"TMPDIR={self.folder}"]
         return ["env", "-i", "-C", str(self.folder), *variables, "bash", "--norc", "-o", "pipefail", "-c", line]
 
     def attempt(self, line: str, typed: str = "") -> subprocess.CompletedProcess[str]:

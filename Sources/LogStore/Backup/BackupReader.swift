@@ -8,22 +8,35 @@ package import Sealing
 /// An open backup. Used by one thread at a time.
 package final class BackupReader {
     package let header: BackupHeader
-    private let path: String
+    private let file: ReadableFile
     private let keys: SealingKeys?
     private let parts: [(part: BackupPart, start: UInt64)]
 
     /// Throws `LogStoreError.damage` if the file's headers do not describe exactly one snapshot of
     /// every group. Without `keys`, encrypted sections are not decrypted: their checksums are
     /// checked, and they are returned empty.
-    package init(path: String, keys: SealingKeys?) throws(LogStoreError) {
-        self.path = path
-        self.keys = keys
+    package convenience init(path: String, keys: SealingKeys?) throws(LogStoreError) {
         guard let file = try ReadableFile(path: path) else { throw .systemError("open of \(path)") }
+        try self.init(file, keys)
+    }
+
+    /// Does the same for a backup from a pipe, which is called `name` in errors.
+    package convenience init(
+        receivingFrom descriptor: CInt,
+        named name: String,
+        keys: SealingKeys?
+    ) throws(LogStoreError) {
+        try self.init(BackupStream.receive(from: descriptor, named: name), keys)
+    }
+
+    private init(_ file: ReadableFile, _ keys: SealingKeys?) throws(LogStoreError) {
+        self.file = file
+        self.keys = keys
         let start = try Self.bytes(of: file, at: 0, count: BackupFormat.headerBytes)
         do {
             header = try BackupFormat.header(start)
         } catch {
-            throw .damage(.backup(file: path, offset: 0, error))
+            throw .damage(.backup(file: file.path, offset: 0, error))
         }
         parts = try Self.parts(of: file, groupCount: header.groupCount)
     }
@@ -66,6 +79,8 @@ package final class BackupReader {
         return bytes
     }
 
+    package var byteCount: UInt64 { file.byteCount }
+
     /// Returns the position of the group's snapshot.
     package func position(of group: GroupID) -> LogPosition {
         parts[Int(group.rawValue)].part.position
@@ -79,12 +94,10 @@ package final class BackupReader {
         _ body: SectionConsumer
     ) throws(LogStoreError) {
         let (part, start) = parts[Int(group.rawValue)]
-        guard let file = try ReadableFile(path: path, from: start, count: part.byteCount) else {
-            throw .systemError("open of \(path)")
-        }
+        let snapshot = try file.part(from: start, count: part.byteCount)
         var offset: UInt64 = 0
         do throws(ScanFailure) {
-            var scanner = try SnapshotScanner(file, keys)
+            var scanner = try SnapshotScanner(snapshot, keys)
             defer { offset = scanner.lastOffset }
             let found = scanner.header
             guard found.cluster == header.cluster, found.group == group,
@@ -92,13 +105,13 @@ package final class BackupReader {
             else { throw .otherSnapshot }
             try scanner.forEachSection(body)
         } catch {
-            throw error.damage(of: path, at: start + offset)
+            throw error.damage(of: file.path, at: start + offset)
         }
     }
 
     /// Creates the error for valid sections of a group that the caller cannot decode.
     package func invalid(_ group: GroupID, _ error: DecodeError) -> LogStoreError {
-        .damage(.backup(file: path, offset: parts[Int(group.rawValue)].start, error))
+        .damage(.backup(file: file.path, offset: parts[Int(group.rawValue)].start, error))
     }
 }
 

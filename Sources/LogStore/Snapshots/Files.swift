@@ -109,11 +109,10 @@ final class ReadableFile: Sendable {
     private let start: UInt64
     private let descriptor: CInt
 
-    /// Opens a byte range of the file, by default all of it. Returns `nil` if there is no such
-    /// file.
-    init?(path: String, from start: UInt64 = 0, count: UInt64? = nil) throws(LogStoreError) {
+    /// Opens the whole file. Returns `nil` if there is no such file.
+    init?(path: String) throws(LogStoreError) {
         self.path = path
-        self.start = start
+        start = 0
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
@@ -132,11 +131,30 @@ final class ReadableFile: Sendable {
             Glibc.close(descriptor)
             return nil
         }
-        let size = UInt64(clamping: status.st_size)
-        byteCount = min(count ?? size, size - min(start, size))
+        byteCount = UInt64(clamping: status.st_size)
+    }
+
+    /// Opens a byte range of an open file, which may have no name. `name` is for errors.
+    init(
+        duplicating file: CInt,
+        named name: String,
+        from start: UInt64,
+        count: UInt64
+    ) throws(LogStoreError) {
+        let duplicate = fcntl(file, F_DUPFD_CLOEXEC, 0)
+        guard duplicate >= 0 else { throw .systemError("open of \(name)") }
+        descriptor = duplicate
+        path = name
+        self.start = start
+        byteCount = count
     }
 
     deinit { Glibc.close(descriptor) }
+
+    /// Opens a byte range, which must be within this one.
+    func part(from offset: UInt64, count: UInt64) throws(LogStoreError) -> ReadableFile {
+        try ReadableFile(duplicating: descriptor, named: path, from: start + offset, count: count)
+    }
 
     /// Returns `count` bytes from `offset` on, or fewer if the file ends first.
     func read(at offset: UInt64, count: Int) throws(LogStoreError) -> [UInt8] {

@@ -45,6 +45,8 @@ package final class Encryption: Sendable {
     package let login: Login
     /// The source of the keys for connections, if they differ from the at-rest keys.
     private let transportKeys: KeySource?
+    /// The id from which a node derives its authorities; `nil` in a client program.
+    private let authority: ClusterID?
     /// Held during a reload, so that a slow reload cannot overwrite the result of a later one.
     private let reloadLock = Mutex(())
     private let warningLimiter = LogRateLimiter()
@@ -68,6 +70,7 @@ package final class Encryption: Sendable {
         contexts: Result<TLSContexts, Failure>,
         login: Login = Login(),
         keys: KeySource? = nil,
+        authority: ClusterID? = nil,
         localNode: NodeConfiguration? = nil,
         logger: Logger? = nil
     ) {
@@ -75,6 +78,7 @@ package final class Encryption: Sendable {
         self.verification = verification
         self.login = login
         transportKeys = keys
+        self.authority = authority
         self.localNode = localNode
         self.logger = logger
         state = Mutex(contexts)
@@ -93,6 +97,7 @@ package final class Encryption: Sendable {
             contexts: .failure(Self.notConfigured),
             login: Login(of: configuration.cluster),
             keys: configuration.transport?.keys,
+            authority: configuration.authority,
             localNode: localNode,
             logger: logger
         )
@@ -119,7 +124,7 @@ package final class Encryption: Sendable {
         do throws(Failure) {
             ring = try configuration.readKeys()
             guard let ring else { throw Self.noKeys }
-            let authorities = try ring.authorities(of: configuration.cluster)
+            let authorities = try ring.authorities(of: configuration.authority)
             contexts = .success(
                 TLSContexts(outbound: try TLSContexts.makeOutbound(authorities, as: nil))
             )
@@ -208,12 +213,13 @@ package final class Encryption: Sendable {
         in cluster: ClusterID,
         _ keys: KeyRing?
     ) throws(Failure) {
-        guard let transport else { return }
+        guard let transport, let authority else { return }
         guard let keys else { throw Self.noKeys }
         let now = Date()
         var contexts = try TLSContexts(
             of: localNode,
             in: cluster,
+            authority: authority,
             keys,
             names: transport.names,
             at: now
@@ -312,7 +318,7 @@ extension Encryption {
         guard let ring = try configuration.readKeys() else {
             throw Self.noKeys
         }
-        let authorities = try ring.authorities(of: configuration.cluster)
+        let authorities = try ring.authorities(of: configuration.authority)
         do {
             return try authorities.map { try $0.pem + "\n" }.joined()
         } catch {

@@ -47,14 +47,17 @@ struct TLSContexts: Sendable {
     init(outbound: NIOSSLContext) { self.outbound = outbound }
 
     /// Creates the contexts of a node, which presents the same certificate to peers and clients.
+    /// The certificate names `cluster` even if `authority` is the id of an earlier cluster, so the
+    /// nodes of the two still refuse each other.
     init(
         of node: NodeConfiguration,
         in cluster: ClusterID,
+        authority: ClusterID,
         _ keys: KeyRing,
         names: [String],
         at now: Date
     ) throws(Encryption.Failure) {
-        let authorities = try keys.authorities(of: cluster)
+        let authorities = try keys.authorities(of: authority)
         let activeAuthority = authorities[0]
         do {
             let nodeCertificate = try activeAuthority.issue(

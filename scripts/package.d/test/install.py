@@ -53,7 +53,7 @@ def archive(paths: Paths) -> str:
             f"tar -xf {file} -C /usr/local --strip-components=1 --no-overwrite-dir",
             "useradd --system --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast",
             "install -d -g holdfast -m 2750 /etc/holdfast",
-            "install -d -o holdfast -g holdfast -m 700 /var/lib/holdfast",
+            "install -d -o holdfast -g holdfast -m 700 /var/lib/holdfast /var/backups/holdfast",
             f"holdfast init {machine.host.address}",
             "holdfastd --check",
             "systemctl enable --now holdfast",
@@ -63,4 +63,6 @@ def archive(paths: Paths) -> str:
         application = add_application(machine.run)
         application.log_in(machine.host.address)
         application.expect_sessions(machine.host.address)
-    return "a node runs from /usr/local under systemd, and serves a login"
+        machine.run("systemctl", "start", "holdfast-backup")
+        machine.run("sh", "-c", "holdfast verify /var/backups/holdfast/*.hfbk")
+    return "a node runs from /usr/local under systemd, serves a login, and is backed up"

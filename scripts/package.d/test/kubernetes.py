@@ -1,4 +1,6 @@
 """Runs the image as a kubelet would run the StatefulSet's pods: their environment, users, volumes and probes."""
+import dataclasses
+import json
 import os
 import shutil
 import signal
@@ -121,9 +123,10 @@ def check(paths: Paths) -> str:
                     pod.start()
                 cluster.wait_until_ready()
             replace_lost_volume(cluster, files)
+            run_backup_job(cluster, len(application.sessions))
             for host in hosts:
                 application.expect_sessions(host.address)
-    return f"probes, a drain, a rolling restart, all pods killed, a lost volume; {len(application.sessions)} logins kept"
+    return f"probes, a drain, a rolling restart, all pods killed, a lost volume, a job; {len(application.sessions)} logins kept"
 
 
 def start(cluster: StatefulSet) -> Application:
@@ -151,6 +154,21 @@ def roll(cluster: StatefulSet, application: Application) -> None:
         expect(time.monotonic() >= earliest_exit, f"{pod.name} did not wait for 'timing.drain'")
         pod.start()
         cluster.wait_until_ready()
+
+
+def run_backup_job(cluster: StatefulSet, sessions: int) -> None:
+    """Runs the CronJob's pod, in the network of the first node."""
+    pod = documents(MANIFESTS / "backup.yaml")[0]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    (container,), node = pod["containers"], cluster.pods[0]
+    expect(pod["volumes"][0] == cluster.pod["volumes"][0], "the job does not have the nodes' configuration")
+    volumes = {"config": cluster.paths.work / f"config-{node.name}", "backups": cluster.volume("job", "backups")}
+    mounts = [Mount(volumes[each["name"]], each["mountPath"], each.get("readOnly", False)) for each in container["volumeMounts"]]
+    job = dataclasses.replace(
+        node, name="job", user="{runAsUser}:{runAsGroup}".format(**pod["securityContext"]), mounts=[node.mounts[0], *mounts],
+        environment={}, groups=[pod["securityContext"]["fsGroup"]], process=None,
+    )
+    file = json.loads(job.run(*container["command"], "--json"))["file"]
+    expect(json.loads(job.run("holdfast", "verify", file, "--json"))["sessions"] >= sessions, "the job's backup lacks sessions")
 
 
 def replace_lost_volume(cluster: StatefulSet, files: dict[str, str]) -> None:

@@ -74,7 +74,7 @@ class Machine:
         try:
             # A machine that still boots may miss the signal.
             if self.supervisor and self.has_booted:
-                self.attempt("journalctl", "--boot", "--no-pager", "--unit=holdfast")
+                self.attempt("journalctl", "--boot", "--no-pager", "--unit=holdfast*")
                 self.supervisor.terminate()
                 self.supervisor.wait(120)
         finally:
@@ -101,9 +101,9 @@ class Machine:
     def install(self, package: Path) -> str:
         return self.run("apt", "install", "-y", "-o", "Dpkg::Use-Pty=0", self.upload(package))
 
-    def unit(self, name: str) -> str:
-        """Returns a property of holdfast.service."""
-        return self.run("systemctl", "show", "holdfast", "--value", f"--property={name}")
+    def unit(self, name: str, unit: str = "holdfast") -> str:
+        """Returns a property of a unit."""
+        return self.run("systemctl", "show", unit, "--value", f"--property={name}")
 
     def journal(self) -> str:
         self.run("journalctl", "--sync")

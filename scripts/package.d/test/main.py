@@ -10,6 +10,7 @@ from pathlib import Path
 
 import compose
 import contents
+import disaster
 import install
 import kubernetes
 import manifests
@@ -29,6 +30,7 @@ STAGES: dict[str, Callable[[Paths], str]] = {
     "service": service.operate,
     "upgrade": service.upgrade,
     "reinstall": service.reinstall,
+    "disaster": disaster.check,
     "manifests": manifests.validate,
     "compose": compose.check,
     "kubernetes": kubernetes.check,

@@ -43,9 +43,12 @@ def check_relations(objects: dict[tuple[str, str], Any]) -> None:
     pods = objects["StatefulSet", "holdfast"]["spec"]
     headless = objects["Service", pods["serviceName"]]["spec"]
     budget = objects["PodDisruptionBudget", "holdfast"]["spec"]
+    job = objects["CronJob", "holdfast-backup"]["spec"]["jobTemplate"]["spec"]["template"]
     expect(pods["podManagementPolicy"] == "Parallel", "the first pod would wait for a majority forever")
     expect(headless["clusterIP"] == "None" and headless["publishNotReadyAddresses"], "unready pods would have no names")
     expect(budget["minAvailable"] == pods["replicas"] // 2 + 1, "the disruption budget is not the majority")
     selectors = [each["spec"]["selector"] for (kind, _), each in objects.items() if kind == "Service"]
     for selector in *selectors, budget["selector"]["matchLabels"], pods["selector"]["matchLabels"]:
         expect(selector.items() <= pods["template"]["metadata"]["labels"].items(), f"{selector} selects no pod")
+        expect(not selector.items() <= job["metadata"]["labels"].items(), f"{selector} takes the backup's pod for a node")
+    expect(job["spec"]["containers"][0]["image"] == pods["template"]["spec"]["containers"][0]["image"], "the images differ")

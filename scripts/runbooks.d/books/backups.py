@@ -1,4 +1,5 @@
 """The runbooks that build a new cluster from a backup."""
+import json
 import re
 import shutil
 import signal
@@ -8,11 +9,13 @@ from pages import CODE, inline, runbook
 from shell import expect, wait
 
 
-def restore_all(cluster: Cluster, other_line: str = "", flags: str = "") -> None:
-    """Follows "Restore" on the same machines. NEW then becomes CONFIG."""
+def restore_all(cluster: Cluster, other_line: str = "", flags: str = "", keep_authority: str = "") -> None:
+    """Follows "Restore" on the same machines. NEW then becomes CONFIG. `keep_authority` is the line that does that."""
     write_config, restore, start, ready, authority = CODE["backup#Restore"]
     cluster.stop(*cluster.nodes, by=signal.SIGKILL)
     cluster.run(write_config)
+    if keep_authority:
+        cluster.run(keep_authority)
     states = []
     for node in cluster.nodes:
         shutil.rmtree(node.data, ignore_errors=True)
@@ -21,9 +24,10 @@ def restore_all(cluster: Cluster, other_line: str = "", flags: str = "") -> None
     for node in cluster.nodes:
         cluster.start(node, start)
     cluster.shell.repeat(ready)
-    cluster.run(authority)
+    if not keep_authority:
+        cluster.run(authority)
     cluster.client.authority = cluster.folder / "ca.pem"
-    cluster.configure(*re.findall(r"cluster-id: .*", (cluster.folder / "NEW").read_text()))
+    cluster.configure(*re.findall(r"(?:cluster|authority)-id: .*", (cluster.folder / "NEW").read_text()))
 
 
 @runbook("backup#Backup", "backup#Restore")
@@ -35,6 +39,28 @@ def restore(cluster: Cluster, backup: str, _config: str, _restore: str, _start: 
     restore_all(cluster, flags=inline("backup", "--end-all"))
     client = cluster.client
     client.live, client.ended = [], client.live + client.ended
+
+
+@runbook("backup#Keep the certificate authority", "backup#Backup")
+def same_authority(cluster: Cluster, keep: str, backup: str) -> None:
+    cluster.begin()
+    cluster.run("holdfast certs ca > ca.pem")
+    # The second restore begins with a configuration that has the setting.
+    for _ in range(2):
+        (cluster.folder / "FILE").unlink(missing_ok=True)
+        cluster.run(backup)
+        restore_all(cluster, keep_authority=keep)
+        cluster.check()
+
+
+@runbook("backup#Keep several backups", "backup#Check a backup")
+def several_backups(cluster: Cluster, backup: str, verify: str) -> None:
+    cluster.begin()
+    directory = cluster.folder / "DIRECTORY"
+    directory.mkdir()
+    files = [json.loads(cluster.run(backup, "--json", COUNT=2))["file"] for _ in range(3)]
+    expect(sorted(directory.iterdir()) == [cluster.folder / file for file in files[1:]], "the last two backups stay")
+    expect(f"{len(cluster.client.live)} sessions" in cluster.run(verify, FILE=files[-1]), "the backup has all sessions")
 
 
 @runbook("backup#Sessions that ended after the backup", "backup#Backup")

@@ -1,0 +1,128 @@
+// Tests which files `holdfast backup --keep` deletes, and which backups count as the last good one.
+
+import Bytes
+import Foundation
+import LogStore
+import NodeBasics
+import RaftCore
+import Sealing
+import Testing
+
+@testable import HoldfastAdmin
+
+@Suite("The retention of backups")
+final class BackupDirectoryTests {
+    private let path = NSTemporaryDirectory() + "holdfast-backups-\(UUID().uuidString)/"
+    private let cluster = ClusterID(high: 1, low: 2)
+    private let other = ClusterID(high: 3, low: 4)
+
+    init() throws {
+        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+    }
+
+    deinit { try? FileManager.default.removeItem(atPath: path) }
+
+    /// Returns the directory at noon of a day in January 1970.
+    private func directory(day: Int, of id: ClusterID? = nil) -> BackupDirectory {
+        let time = Date(timeIntervalSince1970: TimeInterval(day * 86_400 - 43_200))
+        return BackupDirectory(path, cluster: (id ?? cluster).text, at: time)
+    }
+
+    private func name(day: Int, of id: ClusterID? = nil) -> String {
+        String(directory(day: day, of: id).newBackup.dropFirst(path.count))
+    }
+
+    /// Writes a backup, and returns its name.
+    @discardableResult
+    private func backup(day: Int, of id: ClusterID? = nil, as file: String? = nil) throws -> String
+    {
+        let file = file ?? name(day: day, of: id)
+        let takenAt = UInt64(day * 86_400 - 43_200) * 1_000
+        let header = BackupHeader(cluster: id ?? cluster, groupCount: 1, takenAt: takenAt)
+        let writer = try BackupWriter(path: path + file, header)
+        let mark = SnapshotMark(position: .origin, membership: .none)
+        try writer.writeWholeGroup(at: mark, keys: .none) { (snapshot) throws(LogStoreError) in
+            try snapshot.finish(level: .latest)
+        }
+        try writer.finish()
+        return file
+    }
+
+    @discardableResult
+    private func write(_ name: String, _ text: String = "") throws -> String {
+        try text.write(toFile: path + name, atomically: false, encoding: .utf8)
+        return name
+    }
+
+    private var files: Set<String> {
+        get throws { Set(try FileManager.default.contentsOfDirectory(atPath: path)) }
+    }
+
+    @Test("the newest backups stay, and those with a later time do not displace them")
+    func newest() throws {
+        let names = try [1, 2, 3, 4, 20, 21].map { try backup(day: $0) }
+        #expect(names[0] == "holdfast-\(cluster.text)-19700101T120000.000Z.hfbk")
+        #expect(directory(day: 4).prune(keeping: 2) == .init(deleted: [names[1], names[0]]))
+        #expect(directory(day: 4).prune(keeping: 1) == .init(deleted: [names[2]]))
+        #expect(try files == Set(names[3...]))
+    }
+
+    @Test("an incomplete backup does not count, and nothing is deleted without a new backup")
+    func incomplete() throws {
+        let names = try (1...4).map { try backup(day: $0) }
+        try #require(truncate(path + names[2], 80) == 0)
+        for day in [3, 5] {
+            let result = directory(day: day).prune(keeping: 1)
+            #expect(result.deleted == [] && result.problems.count == 1)
+        }
+        let result = directory(day: 4).prune(keeping: 2)
+        #expect(result.deleted == [names[0]])
+        #expect(result.problems.map { $0.contains("cut short") } == [true])
+    }
+
+    @Test("links, other names and other clusters' files stay; abandoned files go")
+    func foreign() throws {
+        try backup(day: 1, of: other)
+        try backup(day: 2, of: other, as: name(day: 2))
+        let copy = try backup(day: 3, as: name(day: 3) + ".copy")
+        try #require(symlink(copy, path + name(day: 3)) == 0)
+        try backup(day: 4, as: "holdfast-\(cluster.text)-0-by-hand.hfbk")
+        try write(name(day: 5) + ".unfinished-notes")
+        try write(name(day: 5, of: other) + ".unfinished-7")
+        try write(name(day: 9) + ".unfinished-7")
+        try backup(day: 9)
+        let before = try files
+        let abandoned = try write(name(day: 5) + ".unfinished-7")
+        #expect(directory(day: 9).prune(keeping: 1) == .init(deleted: [abandoned]))
+        #expect(try files == before)
+    }
+
+    @Test("only a recent backup is recorded as the last good one")
+    func recording() throws {
+        let header = BackupHeader(cluster: cluster, groupCount: 1, takenAt: 0)
+        func reason(after seconds: Int64, in id: ClusterID) throws -> String? {
+            header.reasonNotToRecord(in: id, at: try #require(CreationTime(unixSeconds: seconds)))
+        }
+        #expect(try reason(after: 7_200, in: cluster) == nil)
+        #expect(try reason(after: 7_201, in: cluster)?.contains("2 hours ago") == true)
+        #expect(try reason(after: 0, in: other)?.contains("not from") == true)
+    }
+
+    @Test("the list of logouts still begins before the oldest backup that stays")
+    func logouts() throws {
+        func part(_ day: Int, _ header: String) throws -> String {
+            try write("holdfast-logouts-1970-01-0\(day).txt", "\n# cluster \(header)\n")
+        }
+        _ = try part(1, other.text)
+        let first = try part(2, cluster.text)
+        let second = try part(3, "\(cluster.text) continued 1970-01-03T08:00:00Z")
+        // It begins after the backup of its day, which therefore needs the part before.
+        _ = try part(4, "\(cluster.text) continued 1970-01-04T18:00:00Z")
+        _ = try part(5, "\(cluster.text) continued 1970-01-05T08:00:00Z")
+        let oldest = try backup(day: 4)
+        try backup(day: 6)
+        #expect(directory(day: 6).prune(keeping: 2) == .init(deleted: [first]))
+        let deleted = directory(day: 6).prune(keeping: 1).deleted
+        #expect(deleted == [oldest, second, "holdfast-logouts-1970-01-04.txt"])
+    }
+}

@@ -1,0 +1,67 @@
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: holdfast-backup
+  labels: {app.kubernetes.io/name: holdfast-backup}
+spec:
+  # Change the alert HoldfastBackupOld with it.
+  schedule: "17 * * * *"
+  concurrencyPolicy: Forbid
+  startingDeadlineSeconds: 1800
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      # While a job hangs, no other starts.
+      activeDeadlineSeconds: 7200
+      template:
+        metadata:
+          # Not the nodes' label: the Services and the disruption budget would take this pod for a node.
+          labels: {app.kubernetes.io/name: holdfast-backup}
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 10001
+            runAsGroup: 10001
+            fsGroup: 10001
+            fsGroupChangePolicy: OnRootMismatch
+            seccompProfile: {type: RuntimeDefault}
+          containers:
+            - name: backup
+              image: holdfast
+              command: [holdfast, backup, /var/backups/holdfast, --keep, "24"]
+              resources:
+                requests: {cpu: 100m, memory: 256Mi}
+                limits: {memory: 512Mi}
+              securityContext:
+                readOnlyRootFilesystem: true
+                allowPrivilegeEscalation: false
+                capabilities: {drop: [ALL]}
+              terminationMessagePolicy: FallbackToLogsOnError
+              volumeMounts:
+                - {name: config, mountPath: /etc/holdfast, readOnly: true}
+                - {name: backups, mountPath: /var/backups/holdfast}
+          volumes:
+            - name: config
+              projected:
+                # 0440, as for the nodes.
+                defaultMode: 288
+                sources:
+                  - configMap: {name: holdfast}
+                  - secret: {name: holdfast-keys}
+            - name: backups
+              persistentVolumeClaim: {claimName: holdfast-backups}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: holdfast-backups
+  labels: {app.kubernetes.io/name: holdfast-backup}
+spec:
+  # Add a 'storageClassName' whose volumes do not fail together with those of the nodes.
+  accessModes: [ReadWriteOnce]
+  resources:
+    # For one backup more than are kept, each of about 'limits.max-memory' at most.
+    requests: {storage: 20Gi}
