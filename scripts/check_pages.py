@@ -29,7 +29,7 @@ COMMAND = re.compile(r"\bstruct (\w+): (?:\w+, )*(?:Async)?ParsableCommand\b")
 # A string that begins with a word in capitals, followed by a sentence or an interpolation.
 ERROR_TEXT = re.compile(r'(?:"""\n\s*|(?<![\w"])")-?([A-Z]{3,}) (?![A-Z]+\b)[^\s"]')
 # Words that begin such a string, but no error reply.
-NOT_ERRORS = {"CPU", "FAILED", "HTTP", "PRAGMA", "REVISION", "SLOT", "TLS", "UPDATE"}
+NOT_ERRORS = {"AFTER", "CPU", "DATABASES", "FAILED", "HTTP", "MAXMEMORY", "PRAGMA", "REVISION", "SLOT", "TLS", "UPDATE"}
 
 
 def is_page(path: str) -> bool:

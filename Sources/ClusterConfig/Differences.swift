@@ -15,6 +15,24 @@ extension ClusterConfiguration {
         return (Array(changed) + moved.map { "nodes[\($0)]" }).sorted()
     }
 
+    /// The settings as text, for a bug report. A source of keys may be a command with a secret.
+    package func shownSettings(for name: String) -> [String: String] {
+        func text(_ value: Any) -> String {
+            let mirror = Mirror(reflecting: value)
+            guard mirror.displayStyle != .optional else {
+                return mirror.children.first.map { text($0.value) } ?? "-"
+            }
+            return value is KeySource ? "(set)" : "\(value)"
+        }
+        var shown = settings(for: name).mapValues { text($0.base) }
+        shown["cluster-id"] = nil
+        shown["authority-id"] = authority == cluster ? "-" : "(set)"
+        shown["reads"] = reads == .quorum ? "quorum" : "lease"
+        shown["database-0"] = startsTogether ? "together" : "spread"
+        for node in nodes { shown["nodes[\(node.name)].id"] = "\(node.number)" }
+        return shown
+    }
+
     /// The value of each setting, by key.
     func settings(for name: String) -> [String: AnyHashable] {
         var values: [String: AnyHashable] = [:]

@@ -191,19 +191,9 @@ struct YAMLMapping {
         let problem =
             "must be a size from \(range.lowerBound) to \(range.upperBound) bytes, such as "
             + "'65536', '64KiB', '1MiB' or '4GiB'"
-        let (digits, scale): (Substring, Int) =
-            if text.hasSuffix("KiB") {
-                (text.dropLast(3), 1_024)
-            } else if text.hasSuffix("MiB") {
-                (text.dropLast(3), 1_024 * 1_024)
-            } else if text.hasSuffix("GiB") {
-                (text.dropLast(3), 1_024 * 1_024 * 1_024)
-            } else {
-                (text[...], 1)
-            }
-        guard let count = Int(digits) else { throw error(key, problem) }
-        let (bytes, overflow) = count.multipliedReportingOverflow(by: scale)
-        guard !overflow, range.contains(bytes) else { throw error(key, problem) }
+        guard let bytes = ByteSize(text)?.bytes, range.contains(bytes) else {
+            throw error(key, problem)
+        }
         return bytes
     }
 

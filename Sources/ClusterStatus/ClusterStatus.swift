@@ -13,6 +13,16 @@ package struct ClusterStatus: Sendable {
     package private(set) var nodes: [NodeReport]
     package let groupCount: Int
 
+    /// The status for a bug report.
+    package var withoutClientAddresses: ClusterStatus {
+        var status = self
+        for index in nodes.indices {
+            status.nodes[index].unknownIDs.byAddress = []
+            status.nodes[index].denials.byAddress = []
+        }
+        return status
+    }
+
     package init(nodes: [NodeReport], groupCount: Int) {
         self.nodes = nodes.sorted { $0.id < $1.id }
         self.groupCount = groupCount

@@ -62,6 +62,9 @@ package struct NodeReport: Sendable {
     /// The backup that the node's data was restored from, if any, as `name=value,name=value`.
     package var restored: String?
 
+    /// When a backup was last completed, in seconds since 1970; 0 if none was recorded.
+    package var lastBackup: UInt64 = 0
+
     /// Attempts with session ids that do not exist.
     package var unknownIDs = RefusedAttempts()
     /// Wrong passwords, and commands without permission.
@@ -164,7 +167,7 @@ extension NodeReport {
             "groups_repairing:\(repairing)", "sealing_key:\(sealingKey)",
             "sealing_keys_in_use:\(sealingKeysInUse)",
             "disk_free_bytes:\(diskFreeBytes.map(String.init) ?? "")", "sessions:\(sessions)",
-            "cluster_id:\(clusterID)",
+            "cluster_id:\(clusterID)", "last_backup_time:\(lastBackup)",
         ]
         if let uptimeMilliseconds { lines.append("uptime_in_milliseconds:\(uptimeMilliseconds)") }
         if let atRestKeys { lines.append("at_rest_keys:\(atRestKeys.text)") }
@@ -239,6 +242,7 @@ extension NodeReport {
         isPlaced = info["placed"] == "1"
         isTogether = info["database_0"] == "together"
         restored = info["restored"]
+        lastBackup = info["last_backup_time"].flatMap { UInt64($0) } ?? 0
         unknownIDs = RefusedAttempts("unknown_ids", info)
         denials = RefusedAttempts("denials", info)
         reads = Histogram(info["reads_usec"] ?? "")

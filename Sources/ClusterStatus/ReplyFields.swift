@@ -17,6 +17,16 @@ package struct ReplyFields {
         }
     }
 
+    package var names: [String] {
+        pairs.compactMap {
+            if case .bulk(let name) = $0.key {
+                String(validating: name, as: UTF8.self)
+            } else {
+                nil
+            }
+        }
+    }
+
     package subscript(name: String) -> RESPValue? {
         pairs.first { $0.hasKey(name) }?.value
     }

@@ -21,6 +21,7 @@ extension NodeReport {
             "clients": .number(clients.connected), "clientsMax": .number(clients.max),
             "clientsRefused": .number(clients.refused), "repairing": .number(repairing),
             "restored": .text(origin), "sessions": .number(sessions), "values": .number(values),
+            "lastBackupSeconds": .number(lastBackup),
             "residentBytes": residentBytes.map { .number($0) } ?? .null,
             "roundTripMicroseconds": Self.json(roundTrips.map { ("\($0.key)", $0.value) }),
         ]

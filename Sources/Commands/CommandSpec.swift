@@ -25,6 +25,22 @@ package enum Access: Sendable {
     package var requiresClusterPort: Bool { self == .admin || self == .monitor || self == .node }
 }
 
+/// What a command can reach in a cluster with several applications.
+package enum CommandScope: Sendable {
+    /// Only the client's own connection, and constants.
+    case connection
+    /// The selected database, which must be the application's.
+    case database
+    /// The application's sessions. Another node parses the request for the same application.
+    case sessions
+    /// What the node has of the application: its subscriptions, connections and statistics.
+    case application
+    /// What all applications share: the nodes with their settings and totals, and loaded scripts.
+    case shared
+    /// The data or the configuration of all applications. No user of one may send it.
+    case cluster
+}
+
 /// One row of the command table.
 package struct CommandRow: Sendable {
     typealias Parser = @Sendable (RequestReader) -> (RequestFrame) throws(ErrorReply) -> Operation
@@ -48,6 +64,7 @@ package struct CommandRow: Sendable {
     package let syntax: CommandSyntax
     package let summary: String
     package let access: Access
+    package let scope: CommandScope
     package let tariff: RequestTariff
     /// The flags that COMMAND INFO reports. As in Redis, `write` means that the command may modify
     /// data, and `denyoom` that it may use more memory. `noauth` (in Redis, `no_auth`) means that
@@ -64,13 +81,14 @@ package struct CommandRow: Sendable {
         _ syntax: String,
         _ summary: String,
         _ access: Access,
+        _ scope: CommandScope,
         _ tariff: RequestTariff,
         _ parser: Parser? = nil,
         flags: String = "",
         absent: RESPValue? = nil
     ) {
         self.syntax = CommandSyntax(syntax)
-        self.tariff = tariff
+        (self.scope, self.tariff) = (scope, tariff)
         (self.summary, self.access, self.parser, self.absent) = (summary, access, parser, absent)
         self.flags =
             flags.split(separator: " ").map(String.init) + (access == .anyone ? ["noauth"] : [])
@@ -81,11 +99,20 @@ package struct CommandRow: Sendable {
         _ syntax: String,
         _ summary: String,
         _ access: Access,
+        _ scope: CommandScope,
         _ tariff: RequestTariff,
         local: LocalCommand,
         flags: String = ""
     ) {
-        self.init(syntax, summary, access, tariff, { _ in { _ in .local(local) } }, flags: flags)
+        self.init(
+            syntax,
+            summary,
+            access,
+            scope,
+            tariff,
+            { _ in { _ in .local(local) } },
+            flags: flags
+        )
     }
 
     init(_ command: RedisCommand) {
@@ -97,6 +124,7 @@ package struct CommandRow: Sendable {
             command.syntax.text,
             command.summary,
             .app,
+            .database,
             .commands,
             flags: flags.joined(separator: " ")
         )
@@ -125,6 +153,7 @@ package final class CommandSpec: Sendable {
     package let usesKeys: Bool
     package let handling: RedisCommand.Handling
     package let access: Access
+    package let scope: CommandScope
 
     /// The last word of the name, in lower case.
     package var name: String { row.syntax.path[row.syntax.path.count - 1] }
@@ -133,7 +162,7 @@ package final class CommandSpec: Sendable {
         (self.row, self.group, self.number, self.subcommands) = (row, group, number, subcommands)
         usesKeys = row.traits.contains(.usesKeys)
         handling = row.redis?.handling ?? (row.traits.contains(.looksUpSession) ? .lookup : .plain)
-        access = row.access
+        (access, scope) = (row.access, row.scope)
         subcommandIndex = CommandIndex(subcommands.map(\.name))
     }
 
@@ -148,7 +177,7 @@ package final class CommandSpec: Sendable {
         let reply = RESPValue.array(lines.map(RESPValue.status))
         // HELP has no row in the table, so the statistics count it as its parent command.
         return CommandSpec(
-            CommandRow("\(path) HELP", "", .user, .report, local: .reply(reply)),
+            CommandRow("\(path) HELP", "", .user, .connection, .report, local: .reply(reply)),
             group: group,
             number: number
         )

@@ -10,7 +10,8 @@ package enum CommandTable {
         RedisCommand.groups.map { ($0.name, $0.commands.map(CommandRow.init)) } + [
             ("pubsub", subscriptions), ("transactions", transactions.map { $0.with(.usesKeys) }),
             ("scripting", scripts.map { $0.with(.usesKeys) }),
-            ("session", session), ("connection", connection), ("server", server + holdfast),
+            ("session", session), ("connection", connection + clients),
+            ("server", server + holdfast),
             ("cluster", cluster),
         ]
 
@@ -20,6 +21,7 @@ package enum CommandTable {
                 "SESSION subcommand key [argument...]",
                 "Creates, validates, changes and ends sessions.",
                 .app,
+                .sessions,
                 .session,
                 flags: "write denyoom"
             )
@@ -36,6 +38,7 @@ package enum CommandTable {
                 "HOLDFAST subcommand argument...",
                 "Administers the cluster.",
                 .admin,
+                .cluster,
                 .report,
                 flags: "admin stale"
             ),
@@ -43,13 +46,22 @@ package enum CommandTable {
                 "HOLDFAST NONCE",
                 "Returns the nonce for a login with the cluster's keys.",
                 .anyone,
+                .connection,
                 .arguments,
                 local: .nonce
+            ),
+            CommandRow(
+                "HOLDFAST REPORT",
+                "Returns this node's settings, metrics and recent warnings, without secrets.",
+                .monitor,
+                .cluster,
+                .report,
+                local: .report
             ),
         ]
         + [
             members, backup, policies, sessionKeys, upgrade, users, allEvents, guestSteps,
-            aliveSteps, genuine, recentEvents, pinned,
+            aliveSteps, genuine, recentEvents, pinned, applications, scoped,
         ]
         .joined()
 

@@ -70,7 +70,7 @@ extension RequestReader {
         guard envelope.hasSeed || envelope.isRepeat else { return self }
         return RequestReader(
             self,
-            secrets: envelope.hasSeed ? secrets.derived(from: envelope.seed) : secrets,
+            secrets: envelope.hasSeed ? plainSecrets.derived(from: envelope.seed) : plainSecrets,
             readsRepeat: envelope.isRepeat
         )
     }

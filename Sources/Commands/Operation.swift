@@ -79,7 +79,7 @@ package indirect enum Action: Sendable {
     case backup
 
     package enum Extent: Sendable {
-        case sessions(of: [UInt8])
+        case sessions(of: [UInt8], in: ApplicationID)
         case events
     }
 
@@ -112,8 +112,8 @@ extension Action {
         case .readTransaction(let transaction):
             machine.keyspace.exceeds(Steps.readInTurn, transaction)
         case .read(_, .events): machine.eventBytes > 16 * Limits.eventChunkBytes
-        case .read(_, .sessions(let subject)):
-            machine.sessionCount(of: subject[...]) > RequestBounds.listedInTurnMax
+        case .read(_, .sessions(let subject, let application)):
+            machine.sessionCount(of: subject[...], in: application) > RequestBounds.listedInTurnMax
         default: false
         }
     }

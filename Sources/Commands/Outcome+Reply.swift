@@ -94,6 +94,7 @@ extension Refusal {
         case .overtaken: RESPValue(.notDone("UNAVAILABLE a later write was executed first"))
         case .forgotten: RESPValue(.unknown("the leader does not have the first attempt's reply"))
         case .noMemory: RESPValue(.notDone("OOM the memory is full (limits.max-memory)"))
+        case .quotaReached: RESPValue(.quotaReached)
         case .recordLimitReached:
             RESPValue(.recordLimit)
         }

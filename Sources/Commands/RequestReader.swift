@@ -8,7 +8,7 @@
 
 import Bytes
 package import HoldfastWire
-import StateMachine
+package import StateMachine
 
 /// Parses requests. It is a class, so that the closure that parses a command does not copy it.
 package final class RequestReader: Sendable {
@@ -16,6 +16,11 @@ package final class RequestReader: Sendable {
     let bounds: RequestBounds
     /// Whether an earlier attempt of the request may have run, so that no setting may refuse it.
     let readsRepeat: Bool
+    /// The application whose requests this reader parses, and the table that it is from.
+    package let application: ApplicationScope
+    package let applications: ApplicationTable
+    /// The secrets without the application.
+    let plainSecrets: any SessionSecrets
     /// Each reader has its own copy of the table: threads would contend for the reference counts.
     private let commands: [CommandSpec]
     private let index: CommandIndex
@@ -24,14 +29,30 @@ package final class RequestReader: Sendable {
         self.secrets = secrets
         self.bounds = bounds
         readsRepeat = false
+        (application, applications, plainSecrets) = (.whole, ApplicationTable(), secrets)
         (commands, index) = (CommandTable.specs(), CommandIndex(CommandTable.all.map(\.name)))
     }
 
     /// Creates a reader that shares the table of another.
-    init(_ other: RequestReader, secrets: any SessionSecrets, readsRepeat: Bool = false) {
-        self.secrets = secrets
+    init(
+        _ other: RequestReader,
+        secrets: any SessionSecrets,
+        readsRepeat: Bool = false,
+        for chosen: (id: ApplicationID, table: ApplicationTable)? = nil
+    ) {
+        applications = chosen?.table ?? other.applications
+        application = chosen.map { $0.table.scope(of: $0.id) } ?? other.application
+        plainSecrets = secrets
+        self.secrets =
+            application.id == .default
+            ? secrets : ApplicationSecrets(base: secrets, application: application.id)
         self.readsRepeat = readsRepeat
         (bounds, commands, index) = (other.bounds, other.commands, other.index)
+    }
+
+    /// Returns the reader for the requests of an application.
+    package func reader(for id: ApplicationID, in table: ApplicationTable) -> RequestReader {
+        RequestReader(self, secrets: plainSecrets, readsRepeat: readsRepeat, for: (id, table))
     }
 
     /// Finds the command or subcommand of a request, and checks the number of arguments.
@@ -134,6 +155,12 @@ package final class RequestReader: Sendable {
         return integer
     }
 
+    func slot(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UInt16 {
+        guard let slot = UInt16(exactly: try integer(frame, index)), Int(slot) < HashSlot.count
+        else { throw .notInteger }
+        return slot
+    }
+
     /// Returns the slot in a final `SLOT n`, if there is one, and the index at which the other
     /// arguments end.
     func trailingSlot(
@@ -142,9 +169,6 @@ package final class RequestReader: Sendable {
         guard frame.count >= 5, frame.equals(frame.count - 2, "SLOT") else {
             return (nil, frame.count)
         }
-        guard let slot = UInt16(exactly: try integer(frame, frame.count - 1)),
-            Int(slot) < HashSlot.count
-        else { throw .notInteger }
-        return (slot, frame.count - 2)
+        return (try slot(frame, frame.count - 1), frame.count - 2)
     }
 }

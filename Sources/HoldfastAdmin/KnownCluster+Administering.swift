@@ -21,7 +21,9 @@ package enum AdminFailure: Error, CustomStringConvertible {
 extension KnownCluster {
     /// Sends a subcommand of HOLDFAST to the first node that answers. Tries the next node only
     /// if the reply says that nothing was done: otherwise a change could be applied twice.
-    package func administer(_ arguments: [String]) async throws(AdminFailure) -> RESPValue {
+    package func administer(_ arguments: [String], timeout: Duration = .seconds(10))
+        async throws(AdminFailure) -> RESPValue
+    {
         var problems: [String] = []
         for node in nodes {
             do {
@@ -36,7 +38,7 @@ extension KnownCluster {
                     node,
                     ["HOLDFAST"] + arguments,
                     using: encryption,
-                    timeout: .seconds(10)
+                    timeout: timeout
                 )
             } catch {
                 throw .unavailable(ErrorReply.unknown("\(node.name): \(error)").message)
@@ -52,11 +54,15 @@ extension KnownCluster {
     }
 
     /// Does the same for a command that releases below a cluster level do not know.
-    package func administer(_ arguments: [String], since level: Int) async throws(AdminFailure)
+    package func administer(
+        _ arguments: [String],
+        since level: Int,
+        timeout: Duration = .seconds(10)
+    ) async throws(AdminFailure)
         -> RESPValue
     {
         do throws(AdminFailure) {
-            return try await administer(arguments)
+            return try await administer(arguments, timeout: timeout)
         } catch {
             guard case .refused(let text) = error, ErrorReply(text).isUnknownSubcommand else {
                 throw error

@@ -347,7 +347,8 @@ package struct Restore {
             // Revoke a rotated id only if it is still live in the backup. If the backup already has
             // the rotation, revoking the old id would end its successor, which must stay valid.
             let canRevoke = !id.wasRotated || machine.session(handle) != nil
-            let revoke = RevokeSession(handle: handle, note: note)
+            var revoke = RevokeSession(handle: handle, note: note)
+            revoke.application = machine.application(of: handle) ?? .default
             if canRevoke, case .revoked(1) = machine.apply(.revoke(revoke)) {
                 summary.ended += 1
             } else {

@@ -11,6 +11,8 @@ package struct Users: Sendable {
         package var role: String
         package var isEnabled: Bool
         package var passwordCount: UInt64
+        /// `nil` for the default one.
+        package var application: String?
     }
 
     package init(of cluster: KnownCluster) { self.cluster = cluster }
@@ -26,17 +28,27 @@ package struct Users: Sendable {
                 name: name,
                 role: role,
                 isEnabled: fields.text("state") == "on",
-                passwordCount: fields.number("passwords") ?? 1
+                passwordCount: fields.number("passwords") ?? 1,
+                application: fields.text("app")
             )
         }
     }
 
     /// Adds a user; `verifier` is the hash of the password. Returns `false` if the user exists
     /// already.
-    package func add(_ name: String, role: String, verifier: String) async throws(AdminFailure)
+    package func add(_ name: String, role: String, verifier: String, to application: String? = nil)
+        async throws(AdminFailure)
         -> Bool
     {
-        try await send(["ADD", name, role, verifier]) != .null
+        let arguments = ["ADD", name, role, verifier]
+        guard let application else { return try await send(arguments) != .null }
+        return try await cluster.administer(["USERS"] + arguments + ["APP", application], since: 4)
+            != .null
+    }
+
+    /// Returns `false` if the user does not exist.
+    package func move(_ name: String, to application: String) async throws(AdminFailure) -> Bool {
+        try await cluster.administer(["USERS", "MOVE", name, application], since: 4) != .null
     }
 
     /// Returns `false` if the user does not exist. `changes` are pairs of a property and its value.

@@ -20,6 +20,8 @@ package struct AuditEvent: Hashable, Sendable {
     package var successor: String?
     /// The number of occurrences; 0 if this kind of event is not counted.
     package var count: Int64
+    /// `nil` for the default application, and for the cluster.
+    package var application: String?
 }
 
 /// One page of the audit trail, with the cursor for the next page.
@@ -46,6 +48,17 @@ extension Sessions {
             guard error.message.contains("unknown subcommand") else { throw error }
             return try await auditPage(["SESSION", "EVENTS", "*"] + options)
         }
+    }
+
+    /// Reads one page of the session events of all applications. Requires the `operator` role.
+    package func eventPageOfAllApplications(after cursor: EventCursor, limit: Int)
+        async throws(HoldfastError) -> EventPage
+    {
+        let words = [
+            "HOLDFAST", "EVENTS", "AFTER", cursor.rawValue, "COUNT", "\(limit)", "ONLY", "SESSIONS",
+        ]
+        let arguments = words.map { Array($0.utf8) }
+        return try EventPage(await client.command(arguments, slot: nil, effect: .read))
     }
 
     private func auditPage(_ arguments: [String]) async throws(HoldfastError) -> AuditPage {
@@ -75,7 +88,8 @@ extension AuditEvent {
             by: try map.text("by"),
             ip: try map.text("ip"),
             successor: map.has("successor") ? try map.text("successor") : nil,
-            count: map.has("count") ? try map.number("count") : 0
+            count: map.has("count") ? try map.number("count") : 0,
+            application: map.has("app") ? try map.text("app") : nil
         )
     }
 }

@@ -60,6 +60,9 @@ extension HoldfastClient {
         /// request. The `holdfast` command sets it.
         package var clusterID: String?
 
+        /// The application in which an operator works. The `holdfast` command sets it.
+        package var application: String?
+
         /// See `Limits.idleMax`. Only tests set it.
         var idleMax = Limits.idleMax
 

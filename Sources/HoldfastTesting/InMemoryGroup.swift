@@ -42,6 +42,8 @@ struct InMemoryGroup {
                 return execute(again.action).reply
             case .local(.reply(let reply)): return reply
             case .local: return .error("ERR an in-memory store has no nodes to ask about")
+            case .multiGroup(.applications):
+                return .error("ERR an in-memory store has only one application")
             case .multiGroup(.alive(let request)):
                 return AlivePlan(request, groupCount: 1).run { execute($0.action).reply }
             case .multiGroup(let operation):

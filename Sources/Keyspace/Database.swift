@@ -16,6 +16,8 @@ package struct Database: Sendable {
     var importEndsAt = MachineTime.zero
     /// The memory of its keys, if they are the marks of a running import. Not replicated.
     var markBytes = 0
+    /// The sum of `Keyspace.memoryBytes(of:)` over `index`. Derived, like the index.
+    var memoryBytes = 0
 
     /// The number of databases that clients can select. The others are internal.
     package static let selectable = 16
@@ -41,6 +43,35 @@ extension Keyspace {
     package var keyCount: Int {
         databases.prefix(Database.selectable).reduce(0) { $0 + $1.index.count }
     }
+    /// The memory of a database's keys, with the marks and the partial keys of its import.
+    package func memoryBytes(ofDatabase number: UInt8) -> Int {
+        databases[Int(number)].memoryBytes + databases[Int(Database.marks(of: number))].memoryBytes
+            + databases[Int(Database.stage(of: number))].memoryBytes
+    }
+
+    /// The memory of a key, with its members.
+    func memoryBytes(of key: RecordID) -> Int {
+        let own = records.payload(key).count + KeyspaceLimits.recordOverheadBytes
+        guard records.kind(key).isCollection else { return own }
+        return own + KeyspaceLimits.collectionOverheadBytes + members[key].bytes
+            + memberCount(of: key) * KeyspaceLimits.recordOverheadBytes
+    }
+
+    /// Counts a change in the size of a key that is in an index.
+    mutating func grow(_ key: RecordID, by bytes: Int) {
+        databases[Int(ValueLayout.database(of: records.payload(key)))].memoryBytes += bytes
+    }
+
+    /// Returns the memory of each database, from all records.
+    func recountedMemory() -> [Int] {
+        var sums = [Int](repeating: 0, count: Database.count)
+        for record in 0..<RecordID(records.slots)
+        where !records.isFree(record) && records.kind(record).isKey && !isFlushed(record) {
+            sums[Int(ValueLayout.database(of: records.payload(record)))] += memoryBytes(of: record)
+        }
+        return sums
+    }
+
     package var collectionCount: Int { members.count }
     /// Whether the sweep needs more entries.
     package var isFlushing: Bool { flushSweep != nil }
@@ -49,6 +80,7 @@ extension Keyspace {
         noteFlush(of: database)
         guard databases[Int(database)].index.count > 0 else { return }
         databases[Int(database)].index = HashIndex()
+        databases[Int(database)].memoryBytes = 0
         databases[Int(database)].flushedVersion = lastVersion
         if flushSweep == nil { flushSweep = FlushSweep() } else { flushSweep?.repeats = true }
     }

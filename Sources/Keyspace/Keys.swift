@@ -1,5 +1,6 @@
 // The commands on keys of any type, with the checks and error texts of Redis 7.0.
 
+import Bytes
 import HoldfastWire
 
 enum Keys {
@@ -31,6 +32,14 @@ enum Keys {
             [.fast],
             price: .lookup,
             read: type
+        ),
+        .init(
+            "MEMORY USAGE key [SAMPLES count]",
+            "Returns the bytes that a key takes, as `used_memory` counts them.",
+            level: .fourth,
+            differs: "It counts all members, whatever SAMPLES says.",
+            price: .lookup,
+            read: memoryUsage
         ),
         expire("EXPIRE key seconds", "after a number of seconds", .timeout(milliseconds: 1_000)),
         expire(
@@ -153,7 +162,7 @@ enum Keys {
         ),
         .init(
             "FLUSHALL [ASYNC|SYNC]",
-            "Deletes all keys of all databases, and no session.",
+            "Deletes all keys of the application's databases, and no session.",
             [.wholeDatabase],
             handling: .allDatabases,
             price: .flush,
@@ -196,6 +205,17 @@ enum Keys {
 
     static func type(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
         .status(keyspace.find(call.key(1)).map { keyspace.records.kind($0).typeName } ?? "none")
+    }
+
+    static func memoryUsage(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
+        -> RESPValue
+    {
+        if call.count > 3 {
+            guard call.count == 5, call.equals(3, "SAMPLES"), try call.integer(4) >= 0 else {
+                throw .syntax
+            }
+        }
+        return keyspace.find(call.key(2)).map { .number(keyspace.memoryBytes(of: $0)) } ?? .null
     }
 
     static func expire(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {

@@ -94,9 +94,12 @@ extension Keyspace {
         let (hash, payload) = (hash(name), ValueLayout.payload(.member, UInt64(owner), name, value))
         guard let old = member(name, hash: hash, in: members[owner].index) else {
             list(member: records.insert(payload, deadline: nil), hash: hash, in: owner)
+            grow(owner, by: payload.count + KeyspaceLimits.recordOverheadBytes)
             return true
         }
-        members[owner].bytes += payload.count - records.payload(old).count
+        let growth = payload.count - records.payload(old).count
+        members[owner].bytes += growth
+        grow(owner, by: growth)
         records.replace(old, with: payload, deadline: nil)
         return false
     }
@@ -114,6 +117,7 @@ extension Keyspace {
         for name in names {
             let hash = hash(name)
             guard let record = member(name, hash: hash, in: members[owner].index) else { continue }
+            grow(owner, by: -records.payload(record).count - KeyspaceLimits.recordOverheadBytes)
             free(HashIndex.Entry(hash: hash, record: record), of: owner)
             count += 1
         }

@@ -69,6 +69,13 @@ extension Keyspace {
         }
     }
 
+    /// Call this after the last record of a snapshot.
+    package mutating func restoreMemoryCounts() {
+        for (number, bytes) in recountedMemory().enumerated() {
+            databases[number].memoryBytes = bytes
+        }
+    }
+
     /// Whether each collection has members, and each member a collection.
     package var areMembersOwned: Bool {
         var owners = 0
@@ -122,6 +129,9 @@ extension Keyspace {
         }
         if memberCount != 0 || memberBytes != 0 || !areMembersOwned {
             violations.append("the members do not add up")
+        }
+        if recountedMemory() != databases.map(\.memoryBytes) {
+            violations.append("the memory of the databases does not add up")
         }
         for active in sessionKeys.rules {
             let counted = 0..<min(Int(active.nextCounted), records.slots)

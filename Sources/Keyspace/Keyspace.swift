@@ -222,6 +222,8 @@ package struct Keyspace: Sendable {
         }
         let payload = payload(kind, entry.key, value)
         if let record = entry.record, records.kind(record).hasValue {
+            databases[Int(entry.key.database)].memoryBytes +=
+                payload.count - records.payload(record).count
             records.replace(record, with: payload, deadline: deadline)
         } else {
             if let record = entry.record { remove(record) }
@@ -291,6 +293,7 @@ package struct Keyspace: Sendable {
 
     private mutating func list(_ record: RecordID, as entry: Entry) {
         databases[Int(entry.key.database)].index.insert(record, hash: entry.hash)
+        grow(record, by: memoryBytes(of: record))
         noteCreation(of: record, entry)
     }
 
@@ -298,6 +301,7 @@ package struct Keyspace: Sendable {
         let key = key(of: record)
         changeCount &+= 1
         databases[Int(key.database)].index.remove(record, hash: hash(key.name))
+        grow(record, by: -memoryBytes(of: record))
         noteRemoval(of: record, key)
     }
 

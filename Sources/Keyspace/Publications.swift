@@ -7,10 +7,13 @@ import HoldfastWire
 package struct Publication: Equatable, Sendable {
     package var channel: ArraySlice<UInt8>
     package var message: ArraySlice<UInt8>
+    /// That of the key, or of the sender. The message goes to the application that has it.
+    package var database: UInt8
 
     var isKeyEvent: Bool { channel.starts(with: "__keyevent@".utf8) }
 
-    package init(channel: ArraySlice<UInt8>, message: ArraySlice<UInt8>) {
+    package init(channel: ArraySlice<UInt8>, message: ArraySlice<UInt8>, database: UInt8 = 0) {
+        self.database = database
         self.channel = channel
         self.message = message
     }
@@ -35,7 +38,9 @@ enum Publications {
     static func publish(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         guard call[1].count <= KeyspaceLimits.channelBytes else { throw .longChannel }
         keyspace.changeCount &+= 1
-        keyspace.publications?.append(Publication(channel: call[1], message: call[2]))
+        keyspace.publications?.append(
+            Publication(channel: call[1], message: call[2], database: call.database)
+        )
         return .integer(0)
     }
 }
@@ -45,6 +50,8 @@ extension Keyspace {
         guard publications != nil, key.database < Database.selectable else { return }
         let channel = ArraySlice("__keyevent@\(key.database)__:\(event)".utf8)
         // A copy: a slice would keep the whole value alive.
-        publications?.append(Publication(channel: channel, message: Array(key.name)[...]))
+        publications?.append(
+            Publication(channel: channel, message: Array(key.name)[...], database: key.database)
+        )
     }
 }

@@ -113,7 +113,9 @@ extension Replica {
             var (command, token) = proposals.takeWaiting()
             let byteCount = command.byteCount
             bytes += byteCount
-            if let refusal = refusal(of: command, quoted: quoted, overdueSteps: overdueSteps) {
+            if let refusal = refusal(of: command, quoted: quoted, overdueSteps: overdueSteps)
+                ?? limitToQuota(&command, quoted: quoted, &weight)
+            {
                 effects.answer(token, refusal)
                 continue
             }
@@ -195,6 +197,24 @@ extension Replica {
         return false
     }
 
+    /// Limits a command to its application's quota. Returns a refusal if it does not fit even now.
+    private func limitToQuota(_ command: inout Command, quoted: Price?, _ weight: inout Int)
+        -> Answer?
+    {
+        guard !quotas.isEmpty else { return nil }
+        let worst = worstGrowth(of: command)
+        guard worst > 0, let quota = machine.quota(of: command, among: quotas) else { return nil }
+        let room = machine.room(in: quota)
+        if worst > room {
+            if quoted == nil { weight += machine.pricingWeight(of: command) }
+            guard (quoted ?? machine.price(of: command)).added <= room else {
+                return .refused(.quotaReached)
+            }
+        }
+        command = command.limited(to: GrowthLimit(quota: quota))
+        return nil
+    }
+
     /// Returns the bytes to reserve for a command, and limits it to them if it could take more.
     /// Returns `nil` if the command does not fit. Adds the work of pricing it to `weight`.
     private func fit(
@@ -218,7 +238,9 @@ extension Replica {
         }
         // The share covers what the writes before this one may change.
         let allowed = min(worst, expected + share, Price.budget.added)
-        if allowed < worst, machine.level >= .fourth { command = command.limited(to: allowed) }
+        if allowed < worst, machine.level >= .fourth {
+            command = command.limited(to: GrowthLimit(added: allowed))
+        }
         return allowed
     }
 

@@ -75,6 +75,8 @@ package struct Replica: Sendable {
     package var space = SpaceLevel.ample { didSet { raft.isDiskFull = space == .exhausted } }
     /// A leader refuses the commands that do not fit. The driver updates it before each turn.
     package var memoryLimit: MemoryLimit?
+    /// What each application with a limit may store in this group, given the node's other groups.
+    package var quotas: [Quota] = []
     /// Whether the cluster is being created, so that no earlier release has served the group.
     /// Cleared if a peer turns out to run the first release.
     package var isNewCluster = false

@@ -34,6 +34,7 @@ package final class ClientRequest {
     /// The frame as received, for forwarding.
     package let frame: RequestFrame
     package let access: Access
+    let scope: CommandScope
     /// The command's index in the command table.
     package let command: Int
     package let arrival: Instant
@@ -90,7 +91,7 @@ package final class ClientRequest {
             kind = .local
         }
         slot = rule.slot
-        self.access = access
+        (self.access, scope) = (access, command.scope)
         lookup = nil
         self.operation = operation
         self.frame = frame
@@ -108,7 +109,7 @@ package final class ClientRequest {
     ) {
         rule = .init(isWrite: false, isExclusive: false, slot: lookup.slot)
         (kind, slot, access, operation) = (.read, lookup.slot, command.access, nil)
-        self.lookup = lookup
+        (self.lookup, scope) = (lookup, command.scope)
         (self.frame, self.command, self.tick, self.arrival) = (frame, command.number, tick, arrival)
     }
 

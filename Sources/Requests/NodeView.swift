@@ -13,6 +13,7 @@ package import HoldfastWire
 package import Keyspace
 package import RaftCore
 package import Routing
+package import StateMachine
 
 /// Whether clients must log in.
 package enum LoginRule: Sendable {
@@ -43,7 +44,13 @@ package final class NodeView {
 
     /// Ticks since the start.
     package var ticks = 0
-    package var reader: RequestReader
+    /// That of the default application.
+    package private(set) var reader: RequestReader
+    /// Those of the others, by number, as far as they were needed.
+    private var readers: [RequestReader?] = []
+    /// Whether there is any application besides the default one.
+    package private(set) var hasApplications = false
+    package private(set) var quotas: [Quota] = []
     /// `limits.expire-slack`, in milliseconds.
     package var expireSlack = 0
     package var loginRule = LoginRule.unknown
@@ -73,6 +80,29 @@ package final class NodeView {
         clients = ClientTable(
             PauseWatch(patience: patienceTicks, tickMilliseconds: tickMilliseconds)
         )
+    }
+
+    /// This reactor's copy of the first group's table.
+    package var applications: ApplicationTable {
+        get { reader.applications }
+        set { if newValue != applications { use(reader, for: newValue) } }
+    }
+
+    /// Replaces the reader, when its bounds have changed.
+    package func use(_ reader: RequestReader) { use(reader, for: applications) }
+
+    private func use(_ base: RequestReader, for table: ApplicationTable) {
+        (reader, readers) = (base.reader(for: .default, in: table), [])
+        (hasApplications, quotas) = (!table.isSingle, table.quotas)
+    }
+
+    package func reader(for id: ApplicationID) -> RequestReader {
+        guard id != .default else { return reader }
+        if readers.isEmpty { readers = Array(repeating: nil, count: ApplicationID.count) }
+        if let known = readers[id.index] { return known }
+        let new = reader.reader(for: id, in: applications)
+        readers[id.index] = new
+        return new
     }
 
     /// Whether a request that arrived at `tick` may wait no longer: for a leader, the list of
@@ -109,7 +139,7 @@ package protocol RequestHost: AnyObject {
     var hasClusterKeys: Bool { get }
     var hasUsers: Bool { get }
     var scriptSources: any ScriptSources { get }
-    func subscriberCount(of channel: ArraySlice<UInt8>) -> Int
+    func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int
 
     /// Returns the result of `GroupRequests.lookUp`; `false` if this reactor has no such replica.
     func lookUp(_ request: ClientRequest, in group: GroupID, suitsFollower: Bool) -> Bool

@@ -16,6 +16,7 @@ extension StateMachine {
         checkIndexes(&violations)
         checkSubjects(&violations)
         checkAgents(&violations)
+        checkUsage(&violations)
         violations.append(contentsOf: records.wheel.checkInvariants())
         if records.wheel.current > time { violations.append("the wheel is ahead of machine time") }
         return violations
@@ -66,7 +67,8 @@ extension StateMachine {
                 if !isIntact || level < .fourth { violations.append("agent \(id) malformed") }
             case .devices:
                 let known = devices(in: id)
-                if known.deadline != records.deadline(id) || devicesRecord(of: known.subject) != id
+                if known.deadline != records.deadline(id)
+                    || devicesRecord(of: known.subject, in: known.application) != id
                 {
                     violations.append("devices \(id) malformed, or not found by their subject")
                 }
@@ -153,6 +155,16 @@ extension StateMachine {
         violations += sessions.checkInvariants() + deviceIndex.checkInvariants()
     }
 
+    private func checkUsage(_ violations: inout [String]) {
+        var rest = sessionUsage
+        for id in usedRecords where [.session, .tombstone, .devices].contains(records.kind(id)) {
+            rest.count(records.payload(id), sign: -1)
+        }
+        if rest.all.contains(where: { $0 != Stored() }) {
+            violations.append("the memory of the applications does not add up")
+        }
+    }
+
     /// Checks that each shared agent is indexed, and counts exactly the sessions that refer to it.
     private func checkAgents(_ violations: inout [String]) {
         var uses: [RecordID: Int] = [:]
@@ -162,7 +174,7 @@ extension StateMachine {
                 uses[agent.record, default: 0] += 1
             } else if records.kind(id) == .agent {
                 let text = records.agent(id)
-                if agents.record(of: text, hash: hash(text), in: records) != id {
+                if agents.record(of: text, hash: keyspace.hash(text), in: records) != id {
                     violations.append("agent \(id) is not found by its text")
                 }
             }
@@ -187,7 +199,9 @@ extension StateMachine {
                 violations.append("an empty subject list")
                 continue
             }
-            if !views.allSatisfy({ $0.subject == first.subject }) {
+            if !views.allSatisfy({
+                $0.subject == first.subject && $0.application == first.application
+            }) {
                 violations.append("a subject list mixes subjects")
             }
             let sequences = views.map(\.sequence)

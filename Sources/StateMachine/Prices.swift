@@ -48,13 +48,14 @@ extension StateMachine {
         case .call(let call): return call.pricingWeight
         case .setFields(let set): return weight(comparing: set.fields, with: session(set.handle))
         case .changeSubject(let change):
-            let sessions = list(change.subject)
+            let sessions = list(change.subject, in: change.application)
             let least = sessions.count + weight(comparing: change.fields, with: nil)
             guard sessions.count <= Self.comparedSessionsMax else { return least }
             return sessions.reduce(least) { $0 + weight(comparing: change.fields, with: $1) }
-        case .revokeAll(let revoke): return 1 + list(revoke.subject).count
+        case .revokeAll(let revoke): return 1 + list(revoke.subject, in: revoke.application).count
         case .forget(let forget):
-            return 1 + sessionCount(of: forget.subject) + events.chunks.count / 8
+            return 1 + sessionCount(of: forget.subject, in: forget.application) + events.chunks
+                .count / 8
         default: return command.transaction?.pricingWeight ?? 1
         }
     }
@@ -89,15 +90,22 @@ extension StateMachine {
             return oneSession + Price(added: growth(by: set.fields, of: state?.session(set.handle)))
         case .changeSubject(let change): return request + price(of: change, in: state)
         case .revokeAll(let revoke):
-            let count = state?.list(revoke.subject).count ?? Limits.sessionsPerSubject
+            let count =
+                state?.list(revoke.subject, in: revoke.application).count
+                ?? Limits.sessionsPerSubject
             return request + Price(steps: count * stepsPerSession)
         case .forget(let forget):
-            let count = state?.sessionCount(of: forget.subject) ?? Limits.sessionsPerSubject
-            let chunks = state?.events.chunksToErase(for: forget.subject).count
+            let count =
+                state?.sessionCount(of: forget.subject, in: forget.application)
+                ?? Limits.sessionsPerSubject
+            let chunks = state?.events.chunksToErase(for: forget.subject, in: forget.application)
+                .count
             let erasure = EventLog.steps(
                 changing: 1 + (chunks ?? Limits.eventLogBytes / Limits.eventChunkBytes)
             )
             return request + Price(steps: 2 * count * stepsPerSession + erasure)
+        case .endApplication:
+            return request + Price(steps: Limits.sweepStepsPerEntry * stepsPerSession)
         case .visit(let visits):
             let touches = price(ofTouching: visits.map(\.handle), in: state)
             return Price(steps: 8 * touches.steps)
@@ -109,7 +117,7 @@ extension StateMachine {
             .challenge, .prove, .bind:
             return oneSession
         case .oldCall, .firstUse, .setPolicy, .endPolicy, .user, .keepTogether, .time,
-            .attest, .raiseLevel, .report, .sessionKeys, .trim:
+            .attest, .raiseLevel, .report, .sessionKeys, .trim, .applications:
             return request
         }
     }
@@ -123,7 +131,7 @@ extension StateMachine {
     }
 
     private static func price(of change: ChangeSubject, in state: StateMachine?) -> Price {
-        let sessions = state?.list(change.subject)
+        let sessions = state?.list(change.subject, in: change.application)
         let count = sessions?.count ?? Limits.sessionsPerSubject
         var added = count * growth(by: change.fields, of: nil)
         if let sessions, count <= comparedSessionsMax {
@@ -143,12 +151,19 @@ extension StateMachine {
         return max(0, old.setting(new).byteCount - old.byteCount)
     }
 
-    /// Applies a command unless it could add more than so many bytes.
-    mutating func apply(_ command: Command, addingAtMost bytes: Int) -> Outcome {
+    /// Applies a command unless it could add too much.
+    mutating func apply(_ command: Command, within limit: GrowthLimit) -> Outcome {
+        let room = limit.quota.map(room) ?? .max
+        // Most writes are far from their quota, and need no lookup.
+        if limit.added == nil, command.transaction == nil,
+            Self.worstPrice(of: command).added <= room
+        {
+            return apply(command)
+        }
         let price = price(of: command)
-        guard price.added <= bytes else {
+        guard price.added <= min(room, limit.added ?? .max) else {
             records.steps &+= pricingWeight(of: command) * Steps.record
-            return .refused(.noMemory)
+            return .refused(price.added > room ? .quotaReached : .noMemory)
         }
         let discarded = keyspace.discardedMembers
         let outcome = apply(command)
@@ -206,10 +221,14 @@ extension Command {
         }
     }
 
-    /// Returns the command with a limit on what it adds. A repeat is recognized before the limit.
-    package func limited(to bytes: Int) -> Command {
-        guard case .forwarded(let command, let id) = self else { return .limited(self, bytes) }
-        return .forwarded(.limited(command, bytes), id)
+    /// Returns the command with a further limit. A repeat is recognized before the limit.
+    package func limited(to new: GrowthLimit) -> Command {
+        switch self {
+        case .forwarded(let command, let id): .forwarded(command.limited(to: new), id)
+        case .limited(let command, let old):
+            .limited(command, .init(added: new.added ?? old.added, quota: new.quota ?? old.quota))
+        default: .limited(self, new)
+        }
     }
 }
 
@@ -229,7 +248,7 @@ extension [SessionField] {
 
 extension ByteReader {
     mutating func readLimitedCommand() throws(DecodeError) -> Command {
-        let bytes = try readCount(limit: Price.budget.added)
-        return .limited(try readWrappedCommand(except: .limited), bytes)
+        let limit = try GrowthLimit(from: &self)
+        return .limited(try readWrappedCommand(except: .limited), limit)
     }
 }

@@ -246,7 +246,8 @@ extension Command {
             .prove, .bind, .forget, .limited:
             true
         case .touch, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
-            .raiseLevel, .keepTogether, .audited, .report, .forwarded, .sessionKeys, .trim, .visit:
+            .raiseLevel, .keepTogether, .audited, .report, .forwarded, .sessionKeys, .trim, .visit,
+            .applications, .endApplication:
             false
         }
     }

@@ -10,7 +10,7 @@ extension StateMachine {
     package func prefetch(values keys: [DatabaseKey]) {
         // Nearly always a batch has only one database.
         guard let database = keys.first?.database else { return }
-        prefetch(keys.map { hash($0.name) }, in: database)
+        prefetch(keys.map { keyspace.hash($0.name) }, in: database)
     }
 
     package func prefetch(_ hashes: [UInt32], in database: UInt8) {

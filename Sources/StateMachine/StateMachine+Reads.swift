@@ -12,14 +12,16 @@ extension StateMachine {
     }
 
     /// Returns the subject's live sessions, in the order in which their ids were issued.
-    package func list(_ subject: ArraySlice<UInt8>) -> [SessionView] {
-        subjects.sessions(of: subject, hash: hash(subject), in: records)
+    package func list(_ subject: ArraySlice<UInt8>, in application: ApplicationID = .default)
+        -> [SessionView]
+    {
+        subjects.sessions(of: subject, hash: hash(subject, in: application), in: records)
             .compactMap { liveView($0) }
     }
 
     /// Returns at least the length of `list`.
-    package func sessionCount(of subject: ArraySlice<UInt8>) -> Int {
-        subjects.sessions(of: subject, hash: hash(subject), in: records).count
+    package func sessionCount(of subject: ArraySlice<UInt8>, in application: ApplicationID) -> Int {
+        subjects.sessions(of: subject, hash: hash(subject, in: application), in: records).count
     }
 
     /// Whether the group has never had a session and currently stores no values.
@@ -35,24 +37,21 @@ extension StateMachine {
     package var policyList: [SessionPolicy] { policies.all.map(\.policy) }
 
     /// Returns up to `Limits.eventsPerRead` events after `id`, oldest first; if `id` is `nil`,
-    /// starts at the oldest retained event. Includes cluster events only if `includesAdminEvents`
-    /// is set. Returns `nil` if requested events were dropped, or if `id` is ahead of this group's
-    /// events.
-    package func events(
-        after id: EventID?,
-        limit: Int,
-        includesAdminEvents: Bool = false
-    ) -> [SessionEvent]? {
-        events.events(
-            after: id,
-            limit: min(limit, Limits.eventsPerRead),
-            includesAdminEvents: includesAdminEvents
-        )
+    /// starts at the oldest retained event. Returns `nil` if requested events were dropped, or if
+    /// `id` is ahead of this group's events.
+    package func eventBatch(after id: EventID?, limit: Int, _ selection: EventSelection)
+        -> EventBatch?
+    {
+        events.batch(after: id, limit: min(limit, Limits.eventsPerRead), selection)
     }
 
     /// Returns up to `Limits.eventsPerRead` of a subject's events, newest first.
-    package func history(of subject: ArraySlice<UInt8>, limit: Int) -> [SessionEvent] {
-        events.newest(min(limit, Limits.eventsPerRead), of: subject)
+    package func history(
+        of subject: ArraySlice<UInt8>,
+        in application: ApplicationID = .default,
+        limit: Int
+    ) -> [SessionEvent] {
+        events.newest(min(limit, Limits.eventsPerRead), of: subject, in: application)
     }
 
     /// Returns the newest events of some kinds, newest first.

@@ -16,7 +16,7 @@ extension StateMachine {
 
     private mutating func record(_ change: SessionKeyEvent) {
         var event = SessionEvent(.created, change.handle, at: time)
-        event.reason = Self.keyReason
+        (event.owner, event.reason) = (EventOwner(database: change.database), Self.keyReason)
         switch change.kind {
         case .created: counters.created &+= 1
         case .deleted:

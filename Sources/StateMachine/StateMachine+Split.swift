@@ -5,7 +5,7 @@
 //     a database that is together                     goes to its new home group
 //     policies, rules, time, sequence numbers         are inherited by all children
 //     the events of sessions                          go with their sessions
-//     users, other events, counters                   stay with the first child only
+//     users, applications, other events, counters     stay with the first child only
 
 import HoldfastWire
 import Keyspace
@@ -31,6 +31,7 @@ extension StateMachine {
         if parent.sweep != nil { child.sweep = 0 }
         if number.isMultiple(of: children) {
             (child.users, child.counters) = (parent.users, parent.counters)
+            child.applications = parent.applications
             (child.isTogether, child.signals) = (parent.isTogether, parent.signals)
         }
         // FORGET searches only the group of its subject. A session key's handle may have any slot.
@@ -51,10 +52,11 @@ extension StateMachine {
             let source = isHome ? try old(database % oldCount).keyspace : parent.keyspace
             if isHome { child.keyspace.copy(database: UInt8(database), from: source) { _ in true } }
             let hasKeys = isHome || database == 0 && (!isTogether || number == 0)
+            let keySlots = isHome || isTogether ? HashSlot.range(ofGroup: 0, groupCount: 1) : slots
             child.keyspace.sessionKeys.adopt(
                 database: UInt8(database),
                 from: hasKeys ? source.sweptSessionKeys : source.sessionKeys,
-                withMarks: hasKeys
+                marksIn: hasKeys ? keySlots : nil
             )
         }
         return child
@@ -78,7 +80,7 @@ extension StateMachine {
                 let agent = parent.agent(of: session)
                 copy = session.with(agent: agent, retainAgent(agent)).payload
             }
-            let record = records.insert(copy, deadline: parent.records.deadline(source))
+            let record = insertRecord(copy, deadline: parent.records.deadline(source))
             sessions.insert(record, hash: hash(handle))
             if kind == .session {
                 live.append((SessionView(payload: payload).sequence, record))

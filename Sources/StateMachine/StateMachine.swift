@@ -41,6 +41,9 @@ package struct StateMachine: Sendable {
     var nextSequence: UInt64 = 1
     var policies = PolicyTable()
     var users = UserTable()
+    /// Only the first group has any but the default one.
+    package internal(set) var applications = ApplicationTable()
+    var sessionUsage = SessionUsage()
     /// The next record that the policy sweep checks; `nil` if no sweep is running.
     var sweep: RecordID?
     var events = EventLog()
@@ -115,9 +118,7 @@ package struct StateMachine: Sendable {
             return apply(change, by: requester)
         }
         if case .forwarded(let command, let id) = command { return apply(command, as: id) }
-        if case .limited(let command, let bytes) = command {
-            return apply(command, addingAtMost: bytes)
-        }
+        if case .limited(let command, let limit) = command { return apply(command, within: limit) }
         counters.commands &+= 1
         defer { settleSessionKeys() }
         switch command {
@@ -163,7 +164,9 @@ package struct StateMachine: Sendable {
         case .prove(let proof): return apply(proof)
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end): return apply(end)
-        case .user(let command): return users.apply(command)
+        case .user(let command): return users.apply(command, applications)
+        case .applications(let change): return apply(change)
+        case .endApplication(let step): return apply(step)
         // The wrappers are handled above.
         case .time, .attest, .audited, .forwarded, .limited: return .ok
         case .report(let events):
@@ -218,7 +221,9 @@ package struct StateMachine: Sendable {
         if level >= .third {
             word = (keyspace.words + [isTogether ? 1 : 0]).reduce(word, DigestFunction.mix)
         }
-        if level >= .fourth { word = signals.words.reduce(word, DigestFunction.mix) }
+        if level >= .fourth {
+            word = (signals.words + [applications.digest]).reduce(word, DigestFunction.mix)
+        }
         word = keyspace.sessionKeys.digest(after: word)
         return StateDigest(rawValue: receipts.digest(after: word))
     }
@@ -271,7 +276,11 @@ extension StateMachine {
         keyspace.isExpired(record) && deadline(of: record) ?? .latest <= time
     }
 
-    func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 { keyspace.hash(bytes) }
+    /// Equal subjects of two applications never have equal hashes. The indexes compare both the
+    /// hash and the subject, and so keep applications apart.
+    func hash(_ subject: ArraySlice<UInt8>, in application: ApplicationID) -> UInt32 {
+        keyspace.hash(subject) ^ UInt32(application.number)
+    }
 
     func hash(_ handle: SessionHandle) -> UInt32 {
         UInt32(truncatingIfNeeded: SipHash.hash(handle, seed: keyspace.seed))

@@ -4,10 +4,23 @@
 
 import ClusterStatus
 import Glibc
+import HoldfastAdmin
 import HoldfastWire
 import NodeBasics
 
 extension KnownCluster {
+    /// Sends a subcommand of HOLDFAST that needs cluster level 4. Ends the process if it fails.
+    @discardableResult
+    func require(_ arguments: [String], timeout: Duration = .seconds(10)) async -> RESPValue {
+        do {
+            return try await administer(arguments, since: 4, timeout: timeout)
+        } catch {
+            guard case .refused(let text) = error else { fail(.unavailable("\(error)")) }
+            reportError(text)
+            exit(1)
+        }
+    }
+
     /// Returns the status of the nodes. Ends the process if none accepts this command and any
     /// refuses it. A single node may refuse: it may lack a new user, or its machine may serve
     /// another cluster by now.

@@ -47,7 +47,7 @@ struct AuditFollow: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var options: ClusterWideOptions
 
     @Argument(help: "The file.", completion: .file())
     var file: String
@@ -276,7 +276,7 @@ extension AuditEvent {
         case "user-removed": "user_deleted"
         case "user-enabled", "user-disabled": "user_updated"
         case "password-changed": "authn_password_change"
-        case "role-changed": "privilege_permissions_changed"
+        case "role-changed", "user-moved": "privilege_permissions_changed"
         case "login-refused": "authn_login_fail"
         case "command-refused": "authz_fail"
         case "ids-guessed": "malicious_direct_reference"
@@ -290,6 +290,7 @@ extension AuditEvent {
         ]
         // Several kinds of changes share one name.
         if handle == nil { fields.append(("kind", .text(kind))) }
+        if let application { fields.append(("app", .text(application))) }
         fields.append(("subject", .text(subject)))
         if let handle { fields.append(("handle", .text(handle))) }
         for (key, text) in [("reason", reason), ("by", by), ("ip", ip)] where !text.isEmpty {

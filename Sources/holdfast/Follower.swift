@@ -55,7 +55,7 @@ extension HoldfastError {
     }
 }
 
-extension SessionOptionsGroup {
+extension ClientOptions {
     /// Calls `step` until it returns `false` or `isCancelled` returns `true`. `step` must be safe
     /// to repeat after a `HoldfastError`. With `isOnce`, the first error ends the command.
     func follow(

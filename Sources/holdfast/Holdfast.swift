@@ -31,7 +31,8 @@ struct Holdfast: AsyncParsableCommand {
             Keys.self, Verify.self,
             Certs.self, Backup.self, RestoreCommand.self, ImportCommand.self, Upgrade.self,
             SessionCommand.self, SessionKeysCommand.self,
-            PolicyCommand.self, UsersCommand.self, AuditCommand.self, Tour.self,
+            PolicyCommand.self, UsersCommand.self, AppsCommand.self, AuditCommand.self,
+            ReportCommand.self, Tour.self,
         ]
     )
 }

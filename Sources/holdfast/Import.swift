@@ -31,6 +31,9 @@ struct ImportCommand: AsyncParsableCommand {
     @Argument(help: "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for TLS.")
     var source: String?
 
+    @Option(name: .customLong("app"), help: "For operators: the application that has the database.")
+    var application: String?
+
     /// The parser's own error would quote a second URL with its password.
     @Argument(help: .private)
     var surplus: [String] = []
@@ -144,7 +147,7 @@ struct ImportCommand: AsyncParsableCommand {
         let report: Import.Report
         var canRepeat = false
         do throws(ProbeError) {
-            let run = try await Import(into: known, database: number)
+            let run = try await Import(into: known, database: number, application: application)
             configure(run)
             run.progress = { label, done, total in bar.show(label, done, of: total) }
             run.onWarning = { text in

@@ -61,3 +61,11 @@ extension String {
     /// The text as a JSON string.
     var quoted: String { JSON.quote(self) }
 }
+
+/// Returns the lines of a table whose rows have the same length.
+func columns(_ rows: [[String]]) -> [String] {
+    let widths = (rows.first ?? []).indices.map { column in
+        rows.reduce(0) { max($0, $1[column].count + 2) }
+    }
+    return rows.map { zip($0.dropLast(), widths).map { $0.padded($1) }.joined() + ($0.last ?? "") }
+}

@@ -28,7 +28,7 @@ struct PolicySet: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var options: ClusterWideOptions
 
     @Argument(help: "The policy's name.")
     var name: String
@@ -139,7 +139,7 @@ struct PolicyList: AsyncParsableCommand {
         abstract: "Lists the policies, and the number of shard groups that have them."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var options: ClusterWideOptions
 
     func run() async throws {
         try await options.run { client in
@@ -154,7 +154,7 @@ struct PolicyExplain: AsyncParsableCommand {
         abstract: "Explains a policy's effects on a session, and the NIST level that it meets."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var options: ClusterWideOptions
 
     @Argument(help: "The policy's name.")
     var name = "default"
@@ -180,7 +180,7 @@ struct PolicyEnd: AsyncParsableCommand {
         discussion: "'default' applies to all sessions without a policy."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var options: ClusterWideOptions
 
     @Argument(help: "The policy's name.")
     var name: String

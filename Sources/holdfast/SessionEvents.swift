@@ -48,6 +48,9 @@ struct SessionEventsCommand: AsyncParsableCommand {
     var handles = false
 
     func validate() throws {
+        guard !handles || options.application == nil else {
+            throw ValidationError("--handles covers all applications; leave --app out")
+        }
         guard !once || all || cursor != nil else {
             throw ValidationError(
                 "--once needs --all or --cursor: without them it starts at the newest event and "
@@ -70,7 +73,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
                 let newest = try await client.sessions.eventPage(after: .now, limit: 1)
                 end = (newest.cursor.rawValue, requestTime)
             }
-            let page = try await client.sessions.eventPage(after: position, limit: Self.pageSize)
+            let page = try await self.page(after: position, limit: Self.pageSize, client)
             // The leading newline ends a partial line that a killed run may have left. After a
             // loss, the events may be those of another cluster.
             if handles, !hasHeader || page.lostGroups > 0 {
@@ -98,6 +101,20 @@ struct SessionEventsCommand: AsyncParsableCommand {
             // The server does not push events, so this polls it.
             if page.events.isEmpty, !once { try await Task.sleep(for: .milliseconds(500)) }
             return !isLast
+        }
+    }
+
+    /// A list of handles covers all applications: a restore would undo the logouts that it lacks.
+    private func page(after cursor: EventCursor, limit: Int, _ client: HoldfastClient)
+        async throws(HoldfastError) -> EventPage
+    {
+        let page = try await client.sessions.eventPage(after: cursor, limit: limit)
+        guard handles, page.isPartial else { return page }
+        do {
+            return try await client.sessions.eventPageOfAllApplications(after: cursor, limit: limit)
+        } catch  where error.refusal?.rawValue == "NOPERM" {
+            reportError("the cluster has several applications, so --handles needs an operator")
+            throw error
         }
     }
 
@@ -139,7 +156,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         let parts = page.cursor.rawValue.split(separator: ".")
         let cursor = parts.prefix(1) + parts.dropFirst().map { _ in "0-0" }
         let beginning = EventCursor(rawValue: cursor.joined(separator: "."))
-        let oldest = try await client.sessions.eventPage(after: beginning, limit: 1)
+        let oldest = try await self.page(after: beginning, limit: 1, client)
         guard oldest.lostGroups > 0 else { return nil }
         // The limit applies per group, so these are the oldest events that each group still has.
         let times = oldest.events.map(\.at.millisecondsSince1970)

@@ -3,7 +3,6 @@
 import ArgumentParser
 import Bytes
 import ClusterStatus
-import Glibc
 import HoldfastAdmin
 import HoldfastWire
 import NodeBasics
@@ -58,7 +57,7 @@ struct SessionKeysAdd: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var options: ClusterWideOptions
     @OptionGroup var rule: RuleOptions
 
     @Option(help: "How long a deleted key stays deleted: seconds, or such as 2h (default: 5m).")
@@ -90,7 +89,7 @@ struct SessionKeysList: AsyncParsableCommand {
         abstract: "Lists the rules, with their keys, marks, and the revivals that they prevented."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var options: ClusterWideOptions
 
     func run() async throws {
         let cluster = await options.cluster.connect()
@@ -117,7 +116,7 @@ struct SessionKeysRemove: AsyncParsableCommand {
         abstract: "Removes a rule and its marks. The keys stay."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var options: ClusterWideOptions
     @OptionGroup var rule: RuleOptions
 
     func run() async throws {
@@ -146,22 +145,13 @@ struct Seconds: ExpressibleByArgument {
 
 private func table(_ rules: [ReplyFields]) -> [String] {
     let names = ["prefix", "database", "except-suffix", "remember", "keys", "marks", "prevented"]
-    let rows = [names] + rules.map { names.map($0.shown) }
-    let widths = names.indices.map { column in rows.reduce(0) { max($0, $1[column].count + 2) } }
-    return rows.map { zip($0.dropLast(), widths).map { $0.padded($1) }.joined() + ($0.last ?? "") }
+    return columns([names] + rules.map { names.map($0.shown) })
 }
 
 extension KnownCluster {
-    /// Ends the process if the command fails.
     @discardableResult
     fileprivate func sessionKeys(_ arguments: [String]) async -> RESPValue {
-        do {
-            return try await administer(["SESSION-KEYS"] + arguments, since: 4)
-        } catch {
-            guard case .refused(let text) = error else { fail(.unavailable("\(error)")) }
-            reportError(text)
-            exit(1)
-        }
+        await require(["SESSION-KEYS"] + arguments)
     }
 
     fileprivate func rules() async -> [ReplyFields] {

@@ -134,7 +134,7 @@ struct Report {
         let units: [(UInt64, String)] = [(86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")]
         let unit = units.first { distance >= 2 * $0.0 } ?? (1, "s")
         let amount = "\(distance / unit.0) \(unit.1)"
-        return seconds < 0 ? "\(amount) ago" : "in \(amount)"
+        return seconds <= 0 ? "\(amount) ago" : "in \(amount)"
     }
 }
 

@@ -9,7 +9,6 @@ import ArgumentParser
 import HoldfastAdmin
 import HoldfastClient
 import HoldfastWire
-import Logging
 
 struct SessionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -30,72 +29,6 @@ struct SessionCommand: AsyncParsableCommand {
             SessionForget.self,
         ]
     )
-}
-
-/// Options shared by the commands that use the client library.
-struct SessionOptionsGroup: ParsableArguments {
-    @OptionGroup var cluster: ClusterOptions
-
-    @Flag(help: "Print one JSON object or array instead of text.")
-    var json = false
-
-    /// Runs `body` with a client of the cluster. Prints a waiting notice after three seconds,
-    /// unless `isStreaming` is set.
-    func run(
-        isStreaming: Bool = false,
-        settings: HoldfastClient.Configuration? = nil,
-        _ body: (HoldfastClient) async throws -> Void
-    ) async throws {
-        let waitingNotice = Task {
-            // Cancelled if the reply arrives in time.
-            try await Task.sleep(for: .seconds(3))
-            if !isStreaming { reportError("waiting for the cluster to answer") }
-        }
-        defer { waitingNotice.cancel() }
-        let logger = Logger(label: "session") { _ in SwiftLogNoOpLogHandler() }
-        do {
-            try await HoldfastClient.withClient(
-                configuration: settings ?? cluster.clientConfiguration(),
-                logger: logger
-            ) { try await body($0) }
-        } catch let error as HoldfastError {
-            reportError(error.explanation)
-            if error.refusal == .otherCluster { throw ExitCode(78) }
-            throw ExitCode(error.code == .refused ? 1 : error.code == .invalidArgument ? 64 : 69)
-        }
-    }
-
-    func show(_ report: Report) { printOutput(json ? [report.json] : report.lines) }
-
-    func show(_ reports: [Report]) {
-        if json {
-            printOutput("[" + reports.map(\.json).joined(separator: ",") + "]")
-        } else {
-            printOutput(Array(reports.map(\.lines).joined(separator: [""])))
-        }
-    }
-}
-
-extension HoldfastError {
-    /// Describes for operators what happened, whether the call took effect, and what to check.
-    var explanation: String {
-        let effect = outcome == .notDone ? "nothing was done" : "the outcome is unknown"
-        switch code {
-        case .refused where refusal?.isAboutLogin == true:
-            return "\(message) (\(effect); check --user and the password)"
-        case .refused, .invalidArgument: return message
-        case .deadlineExceeded:
-            return "the cluster did not answer in time; \(effect) (\(message)). 'holdfast status' "
-                + "shows which nodes and groups are missing"
-        case .tlsFailed:
-            return "\(message); \(effect). Check that --ca names the authority of the nodes' "
-                + "certificates ('holdfast certs ca'), and that they contain the host; without "
-                + "--ca, check the keys and 'cluster-id' of the configuration"
-        case .outcomeUnknown:
-            return "the connection was lost before the reply; \(effect) (\(message))"
-        default: return "\(message); \(effect)"
-        }
-    }
 }
 
 // MARK: Logging in and out

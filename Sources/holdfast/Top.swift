@@ -1,19 +1,25 @@
 // Implements `holdfast top`: the current load of the nodes, on a terminal.
 
 import ArgumentParser
+import Bytes
+import ClusterConfig
 import ClusterStatus
 import Glibc
 import HoldfastAdmin
 
 struct Top: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows the nodes' load and latencies, and updates them.",
+        abstract: "Shows the nodes' load and latencies and the busiest users, and updates them.",
         discussion: """
             Latencies are 99th percentiles since the previous update, in milliseconds. If the \
             output is not a terminal, prints once, after one interval. A request counts at the \
-            node that its client asked, and a session at the leader of its group.
+            node that its client asked, and a session at the leader of its group. 'busy' is the \
+            average number of requests that wait for their replies.
             """
     )
+
+    /// Of each table, so that all fit a terminal.
+    private static let rowsMax = 5
 
     @OptionGroup var cluster: ClusterOptions
 
@@ -30,16 +36,75 @@ struct Top: AsyncParsableCommand {
         let knownCluster = await cluster.discover()
         let isTerminal = isatty(STDOUT_FILENO) == 1
         var previous = await ClusterStatus.fetchAllMembers(knownCluster)
+        var previousLoads = await loads(of: knownCluster)
         var previousTime = ContinuousClock.now
         repeat {
             // This throws only when the process ends.
             try await Task.sleep(for: .seconds(interval))
             let status = await ClusterStatus.fetchAllMembers(knownCluster)
+            let loads = await loads(of: knownCluster)
             if isTerminal { clearScreen() }
             let now = ContinuousClock.now
-            printOutput(lines(status, since: previous, (now - previousTime) / .seconds(1)))
-            (previous, previousTime) = (status, now)
+            let seconds = (now - previousTime) / .seconds(1)
+            printOutput(
+                lines(status, since: previous, seconds)
+                    + lines(loads, since: previousLoads, seconds)
+            )
+            (previous, previousLoads, previousTime) = (status, loads, now)
         } while isTerminal
+    }
+
+    /// Returns the counts of the nodes that answer, by their ids.
+    private func loads(of cluster: KnownCluster) async -> [UInt64: [UserLoad]] {
+        await withTaskGroup { tasks in
+            for node in await cluster.withAllMembers().nodes {
+                tasks.addTask {
+                    (node.number, await UserLoad.fetch(node, using: cluster.encryption))
+                }
+            }
+            return await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
+    /// Returns the tables of the busiest applications and users, over all nodes.
+    private func lines(
+        _ loads: [UInt64: [UserLoad]],
+        since previous: [UInt64: [UserLoad]],
+        _ seconds: Double
+    )
+        -> [String]
+    {
+        var (applications, users) = ([[String]: UserLoad.Counts](), [[String]: UserLoad.Counts]())
+        for (node, before) in previous {
+            let old = Dictionary(before.map { ([$0.user, $0.application], $0.counts) }) { $1 }
+            for load in loads[node] ?? [] {
+                let key = [load.user, load.application]
+                let recent = load.counts.since(old[key] ?? .init())
+                guard recent.requests > 0 else { continue }
+                applications[[load.application], default: .init()] += recent
+                users[key, default: .init()] += recent
+            }
+        }
+        return table(["app"], applications, seconds) + table(["user", "app"], users, seconds)
+    }
+
+    private func table(
+        _ headers: [String],
+        _ counts: [[String]: UserLoad.Counts],
+        _ seconds: Double
+    )
+        -> [String]
+    {
+        guard !counts.isEmpty else { return [] }
+        let rows = counts.sorted { ($1.value.requests, $0.key[0]) < ($0.value.requests, $1.key[0]) }
+            .prefix(Self.rowsMax).map { names, counts in
+                let tenths = Int(Double(counts.microseconds) / seconds / 100_000)
+                return names.map { TerminalText.line(Array($0.utf8)) } + [
+                    rate(counts.requests, seconds), rate(counts.errors, seconds),
+                    "\(tenths / 10).\(tenths % 10)",
+                ]
+            }
+        return [""] + columns([headers + ["requests/s", "errors/s", "busy"]] + rows)
     }
 
     private func lines(_ status: ClusterStatus, since previous: ClusterStatus, _ seconds: Double)
@@ -59,7 +124,8 @@ struct Top: AsyncParsableCommand {
             let reads = node.reads.since(before.reads)
             let writes = node.writes.since(before.writes)
             let cells = [
-                node.name, rate(reads, seconds), rate(writes, seconds), percentile(reads),
+                node.name, rate(reads.count, seconds), rate(writes.count, seconds),
+                percentile(reads),
                 percentile(writes),
                 percentile(node.syncs.since(before.syncs)),
                 status.sessions(ledBy: node).map { "\($0)" } ?? "-",
@@ -72,8 +138,8 @@ struct Top: AsyncParsableCommand {
         return lines + status.notReadyReasons.map { "not ready: \($0)" }
     }
 
-    private func rate(_ latencies: Histogram, _ seconds: Double) -> String {
-        "\(Int((Double(latencies.count) / seconds).rounded()))"
+    private func rate(_ count: UInt64, _ seconds: Double) -> String {
+        "\(Int((Double(count) / seconds).rounded()))"
     }
 
     /// Returns the 99th percentile in milliseconds, to one decimal place.

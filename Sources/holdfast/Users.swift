@@ -23,7 +23,8 @@ struct UsersCommand: AsyncParsableCommand {
             standard error.
             """,
         subcommands: [
-            UsersAdd.self, UsersPassword.self, UsersRole.self, UsersDisable.self, UsersEnable.self,
+            UsersAdd.self, UsersPassword.self, UsersRole.self, UsersMove.self, UsersDisable.self,
+            UsersEnable.self,
             UsersRemove.self, UsersList.self,
         ]
     )
@@ -58,18 +59,24 @@ struct UserOptions: ParsableArguments {
         show: () -> Void
     ) async throws {
         let known = await cluster.discover()
-        var watch = UserChangeWatch(before: await known.requireAccess())
+        let watch = UserChangeWatch(before: await known.requireAccess())
         guard try await run(on: known, change) else {
             reportError(problem)
             throw ExitCode(1)
         }
         // Before the wait: an interruption must not lose a new password.
         show()
+        await wait(watch, for: known, changing: "users")
+    }
+
+    /// Waits until the nodes know a change, and names those that may not.
+    func wait(_ watch: UserChangeWatch, for known: KnownCluster, changing table: String) async {
+        var watch = watch
         await watch.wait(for: known)
         guard !watch.unconfirmed.isEmpty else { return }
         reportError(
-            "the change is stored, but these nodes may use the previous users until they catch up: "
-                + watch.unconfirmed.joined(separator: "; ")
+            "the change is stored, but these nodes may use the previous \(table) until they "
+                + "catch up: " + watch.unconfirmed.joined(separator: "; ")
         )
     }
 
@@ -148,12 +155,20 @@ struct UsersAdd: AsyncParsableCommand {
     @Option(help: "\(UserRole.allNames).")
     var role: UserRole
 
+    @Option(name: .customLong("app"), help: "The user's application; see 'holdfast apps'.")
+    var application: String?
+
     func run() async throws {
         let secret = password.resolve()
         let role = role.name
         try await options.apply(
             { users throws(AdminFailure) in
-                try await users.add(name, role: role, verifier: secret.verifier(nil))
+                try await users.add(
+                    name,
+                    role: role,
+                    verifier: secret.verifier(nil),
+                    to: application
+                )
             },
             orReport: "the user '\(name)' exists already; 'holdfast users password' sets a new "
                 + "password",
@@ -255,6 +270,30 @@ struct UsersRole: AsyncParsableCommand {
     }
 }
 
+struct UsersMove: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "move",
+        abstract: "Moves a user to another application, and closes the user's connections.",
+        discussion: "The sessions that the user has created stay in their application."
+    )
+
+    @OptionGroup var options: UserOptions
+
+    @Argument(help: "The user's name.")
+    var name: String
+
+    @Argument(help: "The application, or 'default'.")
+    var application: String
+
+    func run() async throws {
+        try await options.apply(
+            { users throws(AdminFailure) in try await users.move(name, to: application) },
+            orReport: UserOptions.unknown(name),
+            show: { options.show(name, "belongs to \(application)") }
+        )
+    }
+}
+
 struct UsersDisable: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "disable",
@@ -323,7 +362,8 @@ struct UsersList: AsyncParsableCommand {
         guard !options.json else {
             let items = users.map { user in
                 "{\"name\":\(user.name.quoted),\"role\":\(user.role.quoted)"
-                    + ",\"enabled\":\(user.isEnabled),\"passwords\":\(user.passwordCount)}"
+                    + ",\"enabled\":\(user.isEnabled),\"passwords\":\(user.passwordCount)"
+                    + (user.application.map { ",\"app\":\($0.quoted)}" } ?? "}")
             }
             return printOutput("{\"users\":[\(items.joined(separator: ","))]}")
         }
@@ -334,7 +374,8 @@ struct UsersList: AsyncParsableCommand {
         for user in users {
             let state = user.isEnabled ? "" : "   disabled"
             let passwords = user.passwordCount > 1 ? "   two passwords" : ""
-            printOutput(user.name.padded(24) + user.role + state + passwords)
+            let application = user.application.map { " of \($0)" } ?? ""
+            printOutput(user.name.padded(24) + user.role + application + state + passwords)
         }
     }
 }

@@ -30,7 +30,13 @@ struct BackupPipeTests {
             try expect("holdfast backup - --json | cat > saved", 0, "\"recorded\":false")
             try expect("holdfast verify saved", 0, "20 values")
             try expect("cat saved | holdfast verify - --json", 0, "\"sound\":true")
-            try expect("holdfast verify - --record < saved", 0, "no damage found")
+            func hasRecord() throws -> Bool {
+                let client = try RawClient(port: cluster.port(of: "n1"))
+                return try client.ask("INFO holdfast")[0].contains(/last_backup_time:[1-9]/)
+            }
+            #expect(try !hasRecord())
+            try expect("holdfast verify - --record --json < saved", 0, "\"recorded\":true")
+            try await cluster.wait(hasRecord)
 
             // The reader has ended before the backup starts.
             try expect("exec 3> >(true); wait $!; holdfast backup - >&3", 74, "Broken pipe")

@@ -71,7 +71,9 @@ struct BackupTests {
             #expect(same.text.contains("cluster-id"), "\(same.text)")
 
             let texts = try await cluster.replace(from: file, ["--revoked", tail])
-            #expect(Set(texts.map { $0.split(separator: "\n").dropFirst().joined() }).count == 1)
+            // Before that are the directory, and the progress of a slow run.
+            let reports = texts.map { $0.components(separatedBy: "from the backup of").last }
+            #expect(Set(reports).count == 1, "\(texts)")
             #expect(texts[0].contains("ended 10 sessions; 1 handles"), "\(texts[0])")
             #expect(texts[0].contains("unknown up to when the list is complete"), "\(texts[0])")
             #expect(texts[0].contains("restored state "), "\(texts[0])")

@@ -110,6 +110,31 @@ final class RawClient {
         return String(decoding: bytes.dropLast(2), as: UTF8.self)
     }
 
+    /// Sends a command, and returns the strings, numbers and errors of its reply in RESP2. A null
+    /// is `nil`.
+    @discardableResult
+    func ask(_ words: [String]) throws -> [String] {
+        send(command: words)
+        return try reply()
+    }
+
+    @discardableResult
+    func ask(_ line: String) throws -> [String] {
+        try ask(line.split(separator: " ").map(String.init))
+    }
+
+    func reply() throws -> [String] {
+        guard let head = line() else { throw ProcessFailure(description: "no reply") }
+        guard "$*".contains(head.prefix(1)), let count = Int(head.dropFirst()) else {
+            return [head.hasPrefix("-") ? head : String(head.dropFirst())]
+        }
+        guard count >= 0 else { return ["nil"] }
+        if head.hasPrefix("*") { return try (0..<count).flatMap { _ in try reply() } }
+        return [
+            String(decoding: (0..<count + 2).compactMap { _ in byte() }.dropLast(2), as: UTF8.self)
+        ]
+    }
+
     /// Whether there are received bytes that were not read.
     var hasBytes: Bool {
         var byte: UInt8 = 0

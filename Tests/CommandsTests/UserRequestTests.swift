@@ -35,7 +35,7 @@ struct UserRequestTests {
             ("HOLDFAST USERS PASSWORD ann ADD secret", "invalid password verifier"),
             ("HOLDFAST USERS PASSWORD ann DISCARD both", "syntax error"),
             ("HOLDFAST USERS CHANGE ann ROLE", "syntax error"),
-            ("HOLDFAST USERS ADD ann app sha256$\(digest) SLOT 0", "wrong number of arguments"),
+            ("HOLDFAST USERS ADD ann app sha256$\(digest) SLOT 0", "syntax error"),
             ("HOLDFAST USERS CHANGE SLOT 0", "wrong number of arguments"),
             ("HOLDFAST USERS REMOVE ann SLOT 1", "syntax error"),
         ] {

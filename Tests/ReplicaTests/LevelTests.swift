@@ -122,7 +122,7 @@ struct LevelTests {
             .audited(.setPolicy(SessionPolicy(name: [1], revision: revision)), by: requester)
         }
         func events() -> [SessionEvent] {
-            group[leader].machine.events(after: nil, limit: 100, includesAdminEvents: true)?
+            group[leader].machine.eventBatch(after: nil, limit: 100, .all)?.events
                 .filter { !$0.kind.isSessionEvent } ?? []
         }
         #expect(group.write(set(1), at: leader) == .ok)
@@ -149,7 +149,7 @@ struct LevelTests {
             group.settle()
         }
         let events =
-            group[leader].machine.events(after: nil, limit: 100, includesAdminEvents: true) ?? []
+            group[leader].machine.eventBatch(after: nil, limit: 100, .all)?.events ?? []
         let found = events.filter { $0.kind == .memberRemoved }
         #expect(found.map(\.subject) == [[UInt8(removed.rawValue)]])
         #expect(found.map(\.actor) == [requester.user])

@@ -62,6 +62,33 @@ struct MemoryTests {
         expectEqualMachines(&group)
     }
 
+    @Test("a burst stops at its application's quota, and other databases and deletions go on")
+    mutating func quota() throws {
+        var table = ApplicationTable()
+        let id = try table.apply(.add(.init(name: "shop", databases: [1], memoryBytesMax: 450_000)))
+        let quotas = table.quotas
+        group.turn(leader) { replica, _ in replica.quotas = quotas }
+        func inShop(_ command: Command) -> Command {
+            var call = command.calls[0]
+            call.database = 1
+            return .call(call)
+        }
+        // The source is not applied yet, so only the state machine can price the copies.
+        let copies = (0..<50).map { redis("COPY", "source", "\($0)") }
+        _ = burst(([store("source", Self.value)] + copies).map(inShop))
+        #expect(group[leader].machine.keyspace.keyCounts[1] == 4)
+        #expect(group[leader].machine.memoryBytes(of: table.scope(of: id)) <= 450_000)
+        let last = group[leader].raft.log.last
+        #expect(burst([inShop(store("more", Self.value))]) != [.applied])
+        #expect(group[leader].raft.log.last == last, "the leader refuses first")
+        #expect(
+            burst([store("other", Self.value), inShop(redis("DEL", "0"))]) == [.applied, .applied]
+        )
+        #expect(burst([inShop(store("more", Self.value))]) == [.applied])
+        #expect(group[leader].machine.keyspace.keyCounts[...1] == [1, 4])
+        expectEqualMachines(&group)
+    }
+
     @Test("a burst below the limit waits for its turn, and is not refused")
     mutating func belowLimit() {
         limit(to: 32_000_000)
@@ -295,7 +322,9 @@ struct MemoryTests {
     @Test("a turn counts the pricing of a write that the state machine refuses")
     mutating func pricedAndRefused() throws {
         let call = try #require(Call((["SADD", "a"] + (0..<500).map { "\($0)" }).map(bytes)))
-        let answers = burst(Array(repeating: .limited(.call(call), 0), count: 20))
+        let answers = burst(
+            Array(repeating: .limited(.call(call), GrowthLimit(added: 0)), count: 20)
+        )
         #expect(answers.allSatisfy { $0 == .noMemory })
         #expect(group.answersPerTurnMax <= 2)
     }
@@ -366,8 +395,8 @@ struct MemoryTests {
             return try? Command(from: &reader)
         }
         let id = ForwardID(sender: 1, number: 2, oldest: 1, lane: 0)
-        let limited = Command.forwarded(store("a"), id).limited(to: 7)
+        let limited = Command.forwarded(store("a"), id).limited(to: GrowthLimit(added: 7))
         #expect(decoded(limited) == limited)
-        #expect(decoded(.limited(.limited(store("a"), 1), 1)) == nil)
+        #expect(decoded(.limited(.limited(store("a"), GrowthLimit()), GrowthLimit())) == nil)
     }
 }

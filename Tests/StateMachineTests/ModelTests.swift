@@ -116,7 +116,9 @@ private struct Histories {
         case .challenge(let request): check(request.handle)
         case .prove(let proof): check(proof.handle)
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
-        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited: break
+        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited,
+            .applications, .endApplication:
+            break
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
             .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget:
             Issue.record("the model is of level 1")
@@ -235,6 +237,7 @@ private struct Histories {
             case .audited: "audited"
             case .forwarded: "forwarded"
             case .limited: "limited"
+            case .applications, .endApplication: "applications"
             case .report: "report"
             case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
                 .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget:

@@ -90,7 +90,7 @@ struct PlacesTests {
             for number in 0..<40 {
                 let subject = bytes("user-\(number)")
                 #expect(
-                    (child.devicesRecord(of: subject) != nil)
+                    (child.devicesRecord(of: subject, in: .default) != nil)
                         == slots.contains(HashSlot.of(subject))
                 )
                 #expect(
@@ -136,7 +136,8 @@ struct PlacesTests {
             let all = machine.events(after: nil, limit: 999)?.filter { $0.subject == subject }
             #expect(all == replica.history(of: subject, limit: 999).reversed())
         }
-        #expect(!machine.signals.words.contains(0))
+        let seen = machine.signals
+        #expect(![seen.moved, seen.twoPlaces, seen.newDevices, seen.forgotten].contains(0))
     }
 
     @Test("a damaged record is refused, or safe to use")

@@ -163,7 +163,9 @@ struct PlainMachine {
             ended[name] = end.request
             for handle in sessions(under: end.name) { _ = self.end(handle, end.note) }
             return .ok
-        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited: return .ok
+        case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited,
+            .applications, .endApplication:
+            return .ok
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
             preconditionFailure("the model is of level 1")
         }

@@ -262,6 +262,21 @@ struct SessionKeyTests {
         #expect(events.sorted { $0.id < $1.id } == machine.allEvents)
     }
 
+    @Test("a split gives each mark of a spread database to the group of its key, and to no other")
+    mutating func splitMarks() throws {
+        for number in 0..<200 { try machine.run("SET s:\(number) v; DEL s:\(number)") }
+        let parent = machine
+        var children = (0..<4).map {
+            StateMachine.split($0, of: 4, oldCount: 1, isTogether: false) { _ in parent }
+        }
+        #expect(children.map(\.keyspace.sessionKeys.markCount).reduce(0, +) == 200)
+        for name in (0..<200).map({ "s:\($0)" }) {
+            let group = HashSlot.group(of: HashSlot.of(bytes(name)), groupCount: 4)
+            try children[group].run("SET \(name) late")
+        }
+        #expect(children.allSatisfy { $0.keyspace.keyCount == 0 })
+    }
+
     @Test("a split group has the marks and the handles of its databases")
     mutating func split() throws {
         machine.addRule("s:", in: 1, seed: 5)

@@ -171,7 +171,7 @@ struct SharedAgentTests {
         expect(.invalid("malformed user agent")) { $0.level = .third }
         expect(.invalid("malformed session")) {
             var payload = session.with(agent: [], nil).payload
-            payload[SessionLayout.isAgentShared] = 1
+            payload[SessionLayout.owner] = 1
             $0.store(SessionView(payload: payload), in: 1)
         }
     }

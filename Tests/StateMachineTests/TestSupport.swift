@@ -34,6 +34,12 @@ extension StateMachine {
         while let command = try entry.next() { outcomes.append(apply(command)) }
     }
 
+    func events(after id: EventID?, limit: Int, includesAdminEvents: Bool = false)
+        -> [SessionEvent]?
+    {
+        eventBatch(after: id, limit: limit, includesAdminEvents ? .all : .allSessions)?.events
+    }
+
     var fullCheck: [String] { checkInvariants() }
 }
 

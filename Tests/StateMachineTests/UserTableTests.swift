@@ -42,6 +42,7 @@ struct UserTableTests {
         to users: inout [ArraySlice<UInt8>: User]
     ) -> Outcome {
         switch command {
+        case .addTo, .move: preconditionFailure("ApplicationTests has these")
         case .add(let user):
             guard users[user.name] == nil else { return .notStored }
             users[user.name] = user
@@ -121,7 +122,7 @@ struct UserTableTests {
     func encoding() throws {
         var table = UserTable()
         func encoded(after command: UserCommand) -> [UInt8] {
-            _ = table.apply(command)
+            _ = table.apply(command, ApplicationTable())
             var writer = ByteWriter()
             table.encode(into: &writer)
             return writer.bytes

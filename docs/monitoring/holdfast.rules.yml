@@ -110,6 +110,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of limits.max-memory; at 100 % it refuses logins"
 
+      - alert: HoldfastAppNearlyFull
+        expr: max by (job, app) (holdfast_app_memory_bytes / (holdfast_app_memory_limit_bytes > 0)) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the application {{ $labels.app }} uses {{ $value | humanizePercentage }} of its memory; at 100 % its logins are refused"
+
       - alert: HoldfastClientsNearLimit
         expr: holdfast_clients / holdfast_clients_limit > 0.9
         for: 5m

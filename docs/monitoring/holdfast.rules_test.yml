@@ -131,6 +131,10 @@ tests:
       - {series: 'holdfast_group_term{group="4", instance="n1"}', values: '3+1x30'}
       - {series: 'holdfast_memory_bytes{instance="n1"}', values: '95x30'}
       - {series: 'holdfast_memory_limit_bytes{instance="n1"}', values: '100x30'}
+      - {series: 'holdfast_app_memory_bytes{app="shop", instance="n1"}', values: '95x30'}
+      - {series: 'holdfast_app_memory_limit_bytes{app="shop", instance="n1"}', values: '100x30'}
+      - {series: 'holdfast_app_memory_bytes{app="default", instance="n1"}', values: '95x30'}
+      - {series: 'holdfast_app_memory_limit_bytes{app="default", instance="n1"}', values: '0x30'}
       - {series: 'holdfast_clients{instance="n1"}', values: '99x30'}
       - {series: 'holdfast_clients_limit{instance="n1"}', values: '100x30'}
       - {series: 'holdfast_sync_duration_seconds_bucket{le="0.262144", instance="n1"}', values: '0+10x30'}
@@ -158,6 +162,7 @@ tests:
           - {labels: '{alertname="HoldfastDiskHangs"}', value: 1}
           - {labels: '{alertname="HoldfastManyElections"}', value: 1}
           - {labels: '{alertname="HoldfastMemoryNearlyFull"}', value: 1}
+          - {labels: '{alertname="HoldfastAppNearlyFull"}', value: 1}
           - {labels: '{alertname="HoldfastClientsNearLimit"}', value: 1}
           - {labels: '{alertname="HoldfastSlowDisk"}', value: 1}
           - {labels: '{alertname="HoldfastReplicaRepairs"}', value: 1}

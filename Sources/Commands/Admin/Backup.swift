@@ -13,6 +13,8 @@ package enum BackupCommand: Hashable, Sendable {
     case snapshot(group: UInt16)
     /// READ: reads part of a snapshot file.
     case read(group: UInt16, term: UInt64, index: UInt64, offset: UInt64, tag: UInt64?)
+    /// DONE: records that a backup is complete.
+    case done
 }
 
 extension CommandTable {
@@ -21,12 +23,14 @@ extension CommandTable {
             "HOLDFAST BACKUP subcommand [argument...]",
             "Takes and downloads snapshots for a backup.",
             .admin,
+            .cluster,
             .report
         ),
         .init(
             "HOLDFAST BACKUP CUT group",
             "Returns the term and index of a current snapshot.",
             .admin,
+            .cluster,
             .report,
             RequestReader.cutBackup
         ),
@@ -34,8 +38,17 @@ extension CommandTable {
             "HOLDFAST BACKUP READ group term index offset [tag]",
             "Returns a snapshot's size, its tag, and the chunk at an offset.",
             .admin,
+            .cluster,
             .report,
             RequestReader.readBackup
+        ),
+        .init(
+            "HOLDFAST BACKUP DONE",
+            "Records that a backup is complete, for the metric of its age.",
+            .admin,
+            .cluster,
+            .report,
+            local: .backup(.done)
         ),
     ]
 }

@@ -11,6 +11,7 @@ extension CommandTable {
             "HOLDFAST RECENT slot",
             "Returns the newest events of one group, for the dashboard.",
             .node,
+            .cluster,
             .report,
             RequestReader.recentEvents
         )
@@ -19,10 +20,10 @@ extension CommandTable {
 
 extension RequestReader {
     func recentEvents(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        guard let slot = UInt16(exactly: try integer(frame, 2)), Int(slot) < HashSlot.count else {
-            throw .notInteger
+        let read: @Sendable (StateMachine) -> RESPValue = { [applications] in
+            EventList.all(in: $0, of: applications)
         }
-        return .keyed(slot: slot, action: .read({ EventList.all(in: $0) }, over: .events))
+        return .keyed(slot: try slot(frame, 2), action: .read(read, over: .events))
     }
 }
 
@@ -54,8 +55,14 @@ package enum EventList: String, CaseIterable, Sendable {
     }
 
     /// Returns a map with the rows of each list, newest first.
-    package static func all(in machine: StateMachine) -> RESPValue {
-        .map(allCases.map { RESPPair(key: .text($0.rawValue), value: .array($0.rows(machine))) })
+    package static func all(in machine: StateMachine, of applications: ApplicationTable)
+        -> RESPValue
+    {
+        .map(
+            allCases.map {
+                RESPPair(key: .text($0.rawValue), value: .array($0.rows(machine, applications)))
+            }
+        )
     }
 
     /// Returns the first rows that fit into this list.
@@ -69,10 +76,10 @@ package enum EventList: String, CaseIterable, Sendable {
         }
     }
 
-    private func rows(_ machine: StateMachine) -> [RESPValue] {
+    private func rows(_ machine: StateMachine, _ applications: ApplicationTable) -> [RESPValue] {
         guard self == .suspicious else {
             return machine.newestEvents(limit: Self.rowsMax) { EventList($0, reason: $1) == self }
-                .map { .map($0.row) }
+                .map { .map($0.row(applications)) }
         }
         // A flood of guesses or mismatches must not hide the other signs.
         var counts: [SessionEvent.Kind: Int] = [:]
@@ -84,7 +91,7 @@ package enum EventList: String, CaseIterable, Sendable {
         // FORGET leaves events without a subject. An operator can do nothing about them.
         let named = events.filter { !$0.subject.isEmpty || !$0.ip.isEmpty }
         let signs = trimmed(Self.withoutRepeats(named)) { $0.kind.wireName }
-        var states = machine.liveness(of: signs.map(\.handle), now: .zero)[...]
+        var states = machine.liveness(of: signs.map(\.handle), in: nil, now: .zero)[...]
         return signs.map { event in
             // The handle by which the session can be ended. After very long chains of rotations the
             // last states are missing, and those sessions may live.
@@ -94,7 +101,7 @@ package enum EventList: String, CaseIterable, Sendable {
                 case .ended: .null
                 case .expiring, nil: event.kind.isSessionEvent ? .handle(event.handle) : .null
                 }
-            return .map(event.row + [.init("session", session)])
+            return .map(event.row(applications) + [.init("session", session)])
         }
     }
 
@@ -123,11 +130,11 @@ package enum EventList: String, CaseIterable, Sendable {
 }
 
 extension SessionEvent {
-    fileprivate var row: [RESPPair] {
+    fileprivate func row(_ applications: ApplicationTable) -> [RESPPair] {
         [
             .init("kind", .text(kind.wireName)), .init("at", .time(time)),
             .init("subject", .bulk(subject)), .init("reason", .bulk(reason)),
             .init("by", .bulk(actor)), .init("ip", .bulk(ip)), .init("count", .number(count)),
-        ]
+        ] + applications.pair(naming: owner)
     }
 }

@@ -14,6 +14,7 @@ extension CommandTable {
             "SESSION EVENTS * [AFTER cursor] [COUNT count] [SLOT slot]",
             "Returns the events of sessions after a cursor.",
             .app,
+            .sessions,
             .report,
             RequestReader.events
         )
@@ -21,9 +22,10 @@ extension CommandTable {
 
     static let allEvents: [CommandRow] = [
         .init(
-            "HOLDFAST EVENTS [AFTER cursor] [COUNT count] [SLOT slot]",
-            "Returns the events of sessions and of administration after a cursor.",
+            "HOLDFAST EVENTS [AFTER cursor] [COUNT count] [ONLY SESSIONS] [SLOT slot]",
+            "Returns the events of all applications and of administration after a cursor.",
             .admin,
+            .cluster,
             .report,
             RequestReader.allEvents
         ),
@@ -31,6 +33,7 @@ extension CommandTable {
             "HOLDFAST LOG command",
             "Records an administrative change or event.",
             .node,
+            .cluster,
             .commands,
             RequestReader.logEvent
         ),
@@ -42,11 +45,11 @@ extension RequestReader {
         guard frame.equals(2, "*") else {
             throw ErrorReply("ERR events can only be read for all subjects: SESSION EVENTS * ...")
         }
-        return try events(frame, from: 3, includesAdminEvents: false)
+        return try events(frame, from: 3, .sessions(of: application))
     }
 
     func allEvents(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        try events(frame, from: 2, includesAdminEvents: true)
+        try events(frame, from: 2, .all)
     }
 
     /// Parses `HOLDFAST LOG`. Its argument is a state machine command in base64url, which another
@@ -72,18 +75,22 @@ extension RequestReader {
     private func events(
         _ frame: RequestFrame,
         from first: Int,
-        includesAdminEvents: Bool
+        _ selection: EventSelection
     ) throws(ErrorReply) -> Operation {
         let (slot, end) = try trailingSlot(frame)
         var cursorText = "0"
-        var count = RequestBounds.pageDefault
+        var query = EventQuery(selection: selection, applications: applications)
         for index in stride(from: first, to: end, by: 2) {
             guard index + 1 < end else { throw .syntax }
             if frame.equals(index, "AFTER") {
                 // Far more than the positions of all groups take.
                 cursorText = Self.excerpt(frame, index + 1, 128 * 1024)
             } else if frame.equals(index, "COUNT") {
-                count = min(try pageSize(frame, index + 1), Limits.eventsPerRead)
+                query.count = min(try pageSize(frame, index + 1), Limits.eventsPerRead)
+            } else if selection == .all, frame.equals(index, "ONLY"),
+                frame.equals(index + 1, "SESSIONS")
+            {
+                query.selection = .allSessions
             } else {
                 throw .syntax
             }
@@ -94,26 +101,40 @@ extension RequestReader {
         guard let slot else {
             guard let cursor = EventCursor(cursorText) else { throw invalid }
             return .multiGroup(
-                .events(cursor, count: count, includesAdminEvents: includesAdminEvents)
+                .events(cursor, query)
             )
         }
         guard let position = EventPosition(cursorText) else { throw invalid }
         return .keyed(
             slot: slot,
-            action: .events(after: position, count: count, includesAdminEvents: includesAdminEvents)
+            action: query.action(after: position)
         )
     }
 }
 
-extension Action {
+/// What a reader asks of each group.
+package struct EventQuery: Sendable {
+    var selection: EventSelection
+    let applications: ApplicationTable
+    var count = RequestBounds.pageDefault
+
+    /// The request for another node. A leader of the first release has no administrative events
+    /// and refuses it; then the client asks for session events only.
+    func text(after position: EventPosition) -> String {
+        let options = "AFTER \(position.text) COUNT \(count)"
+        return switch selection {
+        case .sessions: "SESSION EVENTS * \(options)"
+        case .allSessions: "HOLDFAST EVENTS \(options) ONLY SESSIONS"
+        case .all: "HOLDFAST EVENTS \(options)"
+        }
+    }
+
     /// Reads one group's events. The reply has whether the reader has missed events (1 or 0), its
-    /// new position, and the events.
-    static func events(after position: EventPosition, count: Int, includesAdminEvents: Bool)
-        -> Action
-    {
+    /// new position, and the events. A fourth item says that the page is partial.
+    func action(after position: EventPosition) -> Action {
         .read { machine in
-            func events(after id: EventID?) -> [SessionEvent]? {
-                machine.events(after: id, limit: count, includesAdminEvents: includesAdminEvents)
+            func events(after id: EventID?) -> EventBatch? {
+                machine.eventBatch(after: id, limit: count, selection)
             }
             let sinceCursor =
                 switch position {
@@ -122,12 +143,31 @@ extension Action {
                 case .end: events(after: machine.lastEvent)
                 }
             // If the cursor is outside the retained events, restart at the oldest event.
-            let found = sinceCursor ?? events(after: nil) ?? []
-            let last = found.last?.id ?? machine.lastEvent
-            return .array([
-                .integer(sinceCursor == nil ? 1 : 0), .text(last.text), .array(found.map(\.listed)),
-            ])
+            let batch = sinceCursor ?? events(after: nil)
+            let items: [RESPValue] = [
+                .integer(sinceCursor == nil ? 1 : 0),
+                .text((batch?.last ?? machine.lastEvent).text),
+                .array((batch?.events ?? []).map(listed)),
+            ]
+            // A list of logouts for a restore must have those of all applications.
+            guard case .sessions(let scope) = selection,
+                scope.id != .default || batch?.isPartial == true
+            else { return .array(items) }
+            return .array(items + [.integer(1)])
         }
+    }
+
+    private func listed(_ event: SessionEvent) -> RESPValue {
+        if case .sessions = selection { return event.listed }
+        return .map(event.pairs + applications.pair(naming: event.owner))
+    }
+}
+
+extension ApplicationTable {
+    /// Returns `app` and the name, unless the event is the default application's.
+    func pair(naming owner: EventOwner) -> [RESPPair] {
+        let id = application(of: owner)
+        return id == .default ? [] : [.init("app", .text(name(of: id)))]
     }
 }
 
@@ -138,8 +178,9 @@ extension EventCursor {
         var lastIDs: [EventID] = []
         var events: [RESPValue] = []
         var lostGroups: Int64 = 0
+        var partial: [RESPPair] = []
         for page in pages {
-            guard case .array(let items) = page, items.count == 3,
+            guard case .array(let items) = page, items.count >= 3,
                 case .integer(let lostFlag) = items[0], case .bulk(let text) = items[1],
                 case .array(let groupEvents) = items[2],
                 let id = EventID(String(decoding: text, as: UTF8.self))
@@ -147,17 +188,22 @@ extension EventCursor {
             lastIDs.append(id)
             lostGroups += lostFlag == 0 ? 0 : 1
             events += groupEvents
+            if items.count > 3 { partial = [.init("partial", .integer(1))] }
         }
-        return .map([
-            .init("cursor", .text(EventCursor.after(lastIDs, cluster: cluster).text)),
-            .init("lost", .integer(lostGroups)), .init("events", .array(events)),
-        ])
+        return .map(
+            [
+                .init("cursor", .text(EventCursor.after(lastIDs, cluster: cluster).text)),
+                .init("lost", .integer(lostGroups)), .init("events", .array(events)),
+            ] + partial
+        )
     }
 }
 
 extension SessionEvent {
+    var listed: RESPValue { .map(pairs) }
+
     /// Administrative events have a count instead of a handle.
-    var listed: RESPValue {
+    fileprivate var pairs: [RESPPair] {
         let pairs: [RESPPair] = [
             .init("id", .text(id.text)), .init("kind", .text(kind.wireName)),
             .init("at", .time(time)),
@@ -165,7 +211,7 @@ extension SessionEvent {
             .init("subject", .bulk(subject)), .init("reason", .bulk(reason)),
             .init("by", .bulk(actor)), .init("ip", .bulk(ip)),
         ]
-        return .map(successor.map { pairs + [.init("successor", .handle($0))] } ?? pairs)
+        return successor.map { pairs + [.init("successor", .handle($0))] } ?? pairs
     }
 }
 
@@ -200,6 +246,11 @@ extension SessionEvent.Kind {
         case .keyChanged: "key-changed"
         case .sessionKeysAdded: "session-keys-added"
         case .sessionKeysRemoved: "session-keys-removed"
+        case .applicationAdded: "app-added"
+        case .applicationChanged: "app-changed"
+        case .applicationRemoved: "app-removed"
+        case .userMoved: "user-moved"
+        case .backupTaken: "backup-taken"
         case .loginRefused: "login-refused"
         case .commandRefused: "command-refused"
         case .idsGuessed: "ids-guessed"

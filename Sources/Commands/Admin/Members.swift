@@ -27,12 +27,14 @@ extension CommandTable {
             "HOLDFAST MEMBERS subcommand [argument...]",
             "Lists and changes the members of the shard groups.",
             .admin,
+            .cluster,
             .report
         ),
         .init(
             "HOLDFAST MEMBERS LIST",
             "Lists the members of each group.",
             .monitor,
+            .cluster,
             .report,
             local: .members(.list)
         ),
@@ -40,6 +42,7 @@ extension CommandTable {
             "HOLDFAST MEMBERS ADD group id contact [LEARNER|REPLACES id]",
             "Adds a node to a group.",
             .admin,
+            .cluster,
             .report,
             RequestReader.addMember
         ),
@@ -47,6 +50,7 @@ extension CommandTable {
             "HOLDFAST MEMBERS PROMOTE group id",
             "Makes a learner a voter.",
             .admin,
+            .cluster,
             .report,
             RequestReader.promoteMember
         ),
@@ -54,6 +58,7 @@ extension CommandTable {
             "HOLDFAST MEMBERS REMOVE group id",
             "Removes a node from a group.",
             .admin,
+            .cluster,
             .report,
             RequestReader.removeMember
         ),
@@ -61,6 +66,7 @@ extension CommandTable {
             "HOLDFAST MEMBERS PLACE group leader voter [voter...] [LEARNERS id...]",
             "Sets all members of a group, and its preferred leader.",
             .admin,
+            .cluster,
             .report,
             RequestReader.placeMembers
         ),

@@ -89,6 +89,7 @@ extension CommandTable {
             "HOLDFAST POLICY subcommand [argument...]",
             "Manages session policies.",
             .admin,
+            .cluster,
             .report
         ),
         .init(
@@ -101,6 +102,7 @@ extension CommandTable {
             """,
             "Creates or replaces a policy.",
             .admin,
+            .cluster,
             .report,
             RequestReader.setPolicy
         ),
@@ -108,6 +110,7 @@ extension CommandTable {
             "HOLDFAST POLICY END name [REASON text] [BY actor] [REQ number] [SLOT slot]",
             "Ends all sessions of a policy.",
             .admin,
+            .cluster,
             .report,
             RequestReader.endPolicy
         ),
@@ -115,6 +118,7 @@ extension CommandTable {
             "HOLDFAST POLICY LIST [SLOT slot]",
             "Lists the policies.",
             .monitor,
+            .cluster,
             .report,
             RequestReader.listPolicies
         ),

@@ -65,6 +65,7 @@ extension CommandTable {
             "HOLDFAST SESSION-KEYS subcommand [argument...]",
             "Manages the rules that say which keys are sessions.",
             .admin,
+            .cluster,
             .report
         ),
         .init(
@@ -72,6 +73,7 @@ extension CommandTable {
                 + "[SLOT slot]",
             "Makes the deletion of keys with a prefix final, or updates that rule.",
             .admin,
+            .cluster,
             .report,
             RequestReader.addSessionKeys
         ),
@@ -79,6 +81,7 @@ extension CommandTable {
             "HOLDFAST SESSION-KEYS REMOVE prefix [DB number] [SLOT slot]",
             "Removes a rule with its marks, and returns whether it existed.",
             .admin,
+            .cluster,
             .report,
             RequestReader.removeSessionKeys
         ),
@@ -86,6 +89,7 @@ extension CommandTable {
             "HOLDFAST SESSION-KEYS LIST [SLOT slot]",
             "Lists the rules, with the numbers of their keys, marks and prevented writes.",
             .monitor,
+            .cluster,
             .report,
             RequestReader.listSessionKeys
         ),

@@ -14,12 +14,14 @@ extension CommandTable {
             "HOLDFAST UPGRADE subcommand [argument...]",
             "Reports and raises the cluster level.",
             .admin,
+            .cluster,
             .report
         ),
         .init(
             "HOLDFAST UPGRADE STATUS",
             "Returns the levels of this node's groups, and the highest that it supports.",
             .monitor,
+            .cluster,
             .report,
             local: .upgradeStatus
         ),
@@ -27,6 +29,7 @@ extension CommandTable {
             "HOLDFAST UPGRADE FINALIZE [LEVEL level] [SLOT slot]",
             "Raises the level of all groups, by default to the latest.",
             .admin,
+            .cluster,
             .report,
             RequestReader.finalizeUpgrade
         ),

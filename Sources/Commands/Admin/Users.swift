@@ -16,7 +16,8 @@ package enum UsersRequest: Sendable {
     /// The request for the group that stores the users.
     var action: Action {
         switch self {
-        case .list: .read { .array($0.userList.map(\.listed)) }
+        case .list:
+            .read { machine in .array(machine.userList.map { $0.listed(machine.applications) }) }
         case .command(let command): .write(.user(command)) { $0.reply }
         }
     }
@@ -28,19 +29,22 @@ extension CommandTable {
             "HOLDFAST USERS subcommand [argument...]",
             "Manages the users of the cluster.",
             .admin,
+            .cluster,
             .report
         ),
         .init(
             "HOLDFAST USERS LIST [SLOT slot]",
             "Lists the users.",
             .monitor,
+            .cluster,
             .report,
             RequestReader.listUsers
         ),
         .init(
-            "HOLDFAST USERS ADD name role verifier",
+            "HOLDFAST USERS ADD name role verifier [APP name]",
             "Adds a user.",
             .admin,
+            .cluster,
             .report,
             RequestReader.addUser
         ),
@@ -49,13 +53,23 @@ extension CommandTable {
                 + "[SLOT slot]",
             "Changes a user's role, state or password.",
             .admin,
+            .cluster,
             .report,
             RequestReader.changeUser
+        ),
+        .init(
+            "HOLDFAST USERS MOVE name application",
+            "Lets a user belong to another application.",
+            .admin,
+            .cluster,
+            .report,
+            RequestReader.moveUser
         ),
         .init(
             "HOLDFAST USERS REMOVE name [SLOT slot]",
             "Removes a user.",
             .admin,
+            .cluster,
             .report,
             RequestReader.removeUser
         ),
@@ -63,6 +77,7 @@ extension CommandTable {
             "HOLDFAST USERS PASSWORD name <ADD verifier|DISCARD <OLD|NEW>>",
             "Adds a second password, or discards one of two.",
             .admin,
+            .cluster,
             .report,
             RequestReader.changePassword
         ),
@@ -70,6 +85,7 @@ extension CommandTable {
             "HOLDFAST USERS SALT name",
             "Returns the salt of a user's password.",
             .admin,
+            .cluster,
             .report,
             RequestReader.readSalt
         ),
@@ -89,7 +105,15 @@ extension RequestReader {
             role: try role(frame, 4),
             verifier: try verifier(frame, 5)
         )
-        return .multiGroup(.users(.command(.add(user))))
+        guard frame.count > 6 else { return .multiGroup(.users(.command(.add(user)))) }
+        guard frame.count == 8, frame.equals(6, "APP") else { throw .syntax }
+        let application = try applicationName(frame, 7)
+        return .multiGroup(.users(.command(.addTo(application: application, user))))
+    }
+
+    func moveUser(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let move = UserCommand.move(try userName(frame, 3), to: try applicationName(frame, 4))
+        return .multiGroup(.users(.command(move)))
     }
 
     func changeUser(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
@@ -219,11 +243,15 @@ extension UserRole {
 }
 
 extension User {
-    fileprivate var listed: RESPValue {
-        .map([
-            .init("name", .bulk(name)), .init("role", .text(role.name)),
-            .init("state", .text(isEnabled ? "on" : "off")),
-            .init("passwords", .number(verifiers.count)),
-        ])
+    fileprivate func listed(_ applications: ApplicationTable) -> RESPValue {
+        .map(
+            [
+                .init("name", .bulk(name)), .init("role", .text(role.name)),
+                .init("state", .text(isEnabled ? "on" : "off")),
+                .init("passwords", .number(verifiers.count)),
+            ]
+                + (application == .default
+                    ? [] : [.init("app", .text(applications.name(of: application)))])
+        )
     }
 }

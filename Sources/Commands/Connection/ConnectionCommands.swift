@@ -9,6 +9,7 @@ extension CommandTable {
             "PING [message]",
             "Returns PONG, or the given message.",
             .user,
+            .connection,
             .arguments,
             RequestReader.ping,
             flags: "fast"
@@ -17,22 +18,26 @@ extension CommandTable {
             "ECHO message",
             "Returns the given message.",
             .user,
+            .connection,
             .arguments,
             RequestReader.echo,
             flags: "fast"
         ).with(.runsInScripts),
         .init(
-            "HELLO [version [AUTH user password] [SETNAME name]]",
-            "Describes the server, and optionally selects the protocol and logs in.",
+            "HELLO [version [AUTH user password] [SETNAME name] [APP name]]",
+            "Describes the server, and optionally selects the protocol and logs in. "
+                + "With APP an operator works in another application than the default one.",
             .anyone,
+            .connection,
             .arguments,
             RequestReader.hello,
             flags: "fast"
         ),
         CommandRow(
             "SELECT database",
-            "Selects one of the databases 0 to 15.",
+            "Selects one of the databases 0 to 15. In an application, 0 means its first.",
             .user,
+            .application,
             .arguments,
             RequestReader.select,
             flags: "fast"
@@ -41,58 +46,23 @@ extension CommandTable {
             "AUTH [user] password",
             "Logs the connection in as a user.",
             .anyone,
+            .connection,
             .arguments,
             RequestReader.auth,
             flags: "fast"
         ),
         .init(
-            "CLIENT subcommand [argument...]",
-            "Describes and names client connections.",
-            .user,
-            .arguments
-        ),
-        .init("CLIENT ID", "Returns the connection's id.", .user, .arguments, local: .client(.id)),
-        .init(
-            "CLIENT GETNAME",
-            "Returns the connection's name.",
-            .user,
-            .arguments,
-            local: .client(.name)
-        ),
-        .init(
-            "CLIENT SETNAME name",
-            "Names the connection.",
-            .user,
-            .arguments,
-            RequestReader.clientSetName
-        ),
-        .init(
-            "CLIENT SETINFO attribute value",
-            "Has no effect.",
-            .user,
-            .arguments,
-            local: .reply(.ok)
-        ),
-        .init("CLIENT NO-EVICT <ON|OFF>", "Has no effect.", .user, .arguments, local: .reply(.ok)),
-        .init("CLIENT NO-TOUCH <ON|OFF>", "Has no effect.", .user, .arguments, local: .reply(.ok)),
-        .init("CLIENT INFO", "Describes the connection.", .user, .arguments, local: .client(.info)),
-        .init(
-            "CLIENT LIST [filter...]",
-            "Describes the connections of the same event loop; ignores filters.",
-            .user,
-            .report,
-            local: .client(.list)
-        ),
-        .init(
             "ACL subcommand [argument...]",
             "Lists the users, or returns the user of the connection.",
             .user,
+            .connection,
             .report
         ),
         .init(
             "ACL WHOAMI",
             "Returns the connection's user.",
             .user,
+            .connection,
             .arguments,
             local: .client(.user)
         ),
@@ -100,6 +70,7 @@ extension CommandTable {
             "ACL USERS",
             "Lists the names of the users.",
             .monitor,
+            .cluster,
             .report,
             local: .users(.names)
         ),
@@ -107,6 +78,7 @@ extension CommandTable {
             "ACL LIST",
             "Lists the users with their roles.",
             .monitor,
+            .cluster,
             .report,
             local: .users(.rules)
         ),
@@ -114,6 +86,7 @@ extension CommandTable {
             "QUIT [argument...]",
             "Closes the connection.",
             .anyone,
+            .connection,
             .arguments,
             local: .quit,
             flags: "fast"
@@ -122,6 +95,7 @@ extension CommandTable {
             "RESET",
             "Logs the connection out, and makes it like a new one.",
             .anyone,
+            .connection,
             .arguments,
             local: .reset,
             flags: "fast"
@@ -133,6 +107,7 @@ extension CommandTable {
             "INFO [section...]",
             "Returns the state and the statistics of this node.",
             .user,
+            .application,
             .report,
             RequestReader.info,
             flags: "loading stale"
@@ -141,6 +116,7 @@ extension CommandTable {
             "COMMAND [subcommand [argument...]]",
             "Describes the supported commands.",
             .user,
+            .connection,
             .report,
             local: .command(.all),
             flags: "loading stale"
@@ -149,6 +125,7 @@ extension CommandTable {
             "COMMAND COUNT",
             "Returns the number of commands.",
             .user,
+            .connection,
             .report,
             local: .command(.count)
         ),
@@ -156,6 +133,7 @@ extension CommandTable {
             "COMMAND DOCS [name...]",
             "Returns summaries and arguments.",
             .user,
+            .connection,
             .report,
             RequestReader.commandDocs
         ),
@@ -163,6 +141,7 @@ extension CommandTable {
             "COMMAND INFO [name...]",
             "Returns arities, flags and keys.",
             .user,
+            .connection,
             .report,
             RequestReader.commandInfo
         ),
@@ -170,6 +149,7 @@ extension CommandTable {
             "COMMAND LIST",
             "Lists the names of the commands.",
             .user,
+            .connection,
             .report,
             local: .command(.list)
         ),
@@ -177,6 +157,7 @@ extension CommandTable {
             "CONFIG subcommand [argument...]",
             "Returns settings under their Redis names.",
             .user,
+            .shared,
             .report,
             flags: "admin loading"
         ),
@@ -184,6 +165,7 @@ extension CommandTable {
             "CONFIG GET pattern...",
             "Returns the settings that match.",
             .user,
+            .shared,
             .report,
             RequestReader.configGet
         ),
@@ -191,6 +173,7 @@ extension CommandTable {
             "CONFIG SET <setting value>...",
             "Accepts a value of notify-keyspace-events within the fixed 'Egx'; changes nothing.",
             .user,
+            .shared,
             .arguments,
             RequestReader.configSet
         ),
@@ -198,6 +181,7 @@ extension CommandTable {
             "SLOWLOG subcommand [argument...]",
             "Reads or clears this node's log of slow requests.",
             .user,
+            .application,
             .report,
             flags: "loading stale"
         ),
@@ -205,6 +189,7 @@ extension CommandTable {
             "SLOWLOG GET [count]",
             "Returns slow requests, without their arguments.",
             .user,
+            .application,
             .report,
             RequestReader.slowLog
         ),
@@ -212,14 +197,23 @@ extension CommandTable {
             "SLOWLOG LEN",
             "Returns the number of entries.",
             .user,
+            .application,
             .report,
             local: .slowLog(.count)
         ),
-        .init("SLOWLOG RESET", "Removes all entries.", .admin, .report, local: .slowLog(.reset)),
+        .init(
+            "SLOWLOG RESET",
+            "Removes all entries.",
+            .admin,
+            .cluster,
+            .report,
+            local: .slowLog(.reset)
+        ),
         .init(
             "LATENCY subcommand [argument...]",
             "Returns the latency statistics of this node.",
             .user,
+            .shared,
             .report,
             flags: "loading stale"
         ),
@@ -227,6 +221,7 @@ extension CommandTable {
             "LATENCY LATEST",
             "Returns an empty list.",
             .user,
+            .shared,
             .report,
             local: .reply(.array([]))
         ),
@@ -234,13 +229,22 @@ extension CommandTable {
             "LATENCY HISTOGRAM [name...]",
             "Returns the latencies of commands.",
             .user,
+            .shared,
             .report,
             RequestReader.latencyHistogram
+        ),
+        .init(
+            "MEMORY subcommand [argument...]",
+            "Returns the memory of a key.",
+            .app,
+            .connection,
+            .arguments
         ),
         .init(
             "ROLE",
             "Returns 'master' on every node, whichever shard groups it leads.",
             .user,
+            .connection,
             .arguments,
             local: .reply(.array([.text("master"), .integer(0), .array([])])),
             flags: "fast"
@@ -249,6 +253,7 @@ extension CommandTable {
             "TIME",
             "Returns this node's Unix time in seconds and microseconds.",
             .user,
+            .connection,
             .arguments,
             local: .time,
             flags: "fast"
@@ -260,6 +265,7 @@ extension CommandTable {
             "CLUSTER subcommand [argument...]",
             "Describes the cluster's nodes and slots in the formats of Redis Cluster.",
             .user,
+            .shared,
             .report,
             flags: "stale"
         ),
@@ -267,6 +273,7 @@ extension CommandTable {
             "CLUSTER SLOTS",
             "Lists the slots of each leader.",
             .user,
+            .shared,
             .report,
             local: .cluster(.slots)
         ),
@@ -274,6 +281,7 @@ extension CommandTable {
             "CLUSTER SHARDS",
             "Lists each leader as a shard.",
             .user,
+            .shared,
             .report,
             local: .cluster(.shards)
         ),
@@ -281,6 +289,7 @@ extension CommandTable {
             "CLUSTER NODES",
             "Lists the leaders and this node.",
             .user,
+            .shared,
             .report,
             local: .cluster(.nodes)
         ),
@@ -288,14 +297,23 @@ extension CommandTable {
             "CLUSTER INFO",
             "Reports whether all slots have leaders.",
             .user,
+            .shared,
             .report,
             local: .cluster(.info)
         ),
-        .init("CLUSTER MYID", "Returns this node's id.", .user, .arguments, local: .cluster(.myID)),
+        .init(
+            "CLUSTER MYID",
+            "Returns this node's id.",
+            .user,
+            .shared,
+            .arguments,
+            local: .cluster(.myID)
+        ),
         .init(
             "CLUSTER KEYSLOT text",
             "Returns the hash slot of a key.",
             .user,
+            .shared,
             .arguments,
             RequestReader.keySlot
         ),
@@ -303,6 +321,7 @@ extension CommandTable {
             "READONLY",
             "Has no effect, because reads always return current data.",
             .user,
+            .connection,
             .arguments,
             local: .reply(.ok),
             flags: "fast"
@@ -311,6 +330,7 @@ extension CommandTable {
             "READWRITE",
             "Has no effect, because reads always return current data.",
             .user,
+            .connection,
             .arguments,
             local: .reply(.ok),
             flags: "fast"
@@ -356,35 +376,15 @@ extension RequestReader {
             } else if frame.equals(index, "SETNAME"), index + 1 < frame.count {
                 hello.name = try clientName(frame, index + 1)
                 index += 2
+            } else if frame.equals(index, "APP"), index + 1 < frame.count {
+                hello.application = try applicationName(frame, index + 1)
+                index += 2
             } else {
                 let option = Self.excerpt(frame, index, ErrorReply.excerptBytesMax)
                 throw ErrorReply("ERR Syntax error in HELLO option '\(option)'")
             }
         }
         return .local(.hello(hello))
-    }
-
-    func clientSetName(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        .local(.client(.setName(try clientName(frame, 2))))
-    }
-
-    /// Reads a connection name: visible ASCII characters, up to `clientNameBytesMax`.
-    private func clientName(
-        _ frame: RequestFrame,
-        _ index: Int
-    ) throws(ErrorReply) -> [UInt8] {
-        let name = frame.bytes(index)
-        guard name.allSatisfy({ (0x21...0x7e).contains($0) }) else {
-            throw ErrorReply(
-                "ERR Client names cannot contain spaces, newlines or special characters."
-            )
-        }
-        guard name.count <= RequestBounds.clientNameBytesMax else {
-            throw ErrorReply(
-                "ERR client name is longer than \(RequestBounds.clientNameBytesMax) bytes"
-            )
-        }
-        return name
     }
 
     func info(_ frame: RequestFrame) -> Operation {

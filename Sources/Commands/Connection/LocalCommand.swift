@@ -33,6 +33,8 @@ package enum LocalCommand: Sendable {
     /// The salt of a user's password.
     case salt(user: [UInt8])
     case slowLog(SlowLogCommand)
+    /// `HOLDFAST REPORT`.
+    case report
     /// `LATENCY HISTOGRAM` for the named commands, or for all commands if the list is empty.
     case latencies([String])
 }
@@ -64,16 +66,7 @@ package struct HelloRequest: Sendable {
     /// The credentials in the AUTH option.
     package var credentials: Credentials?
     package var name: [UInt8]?
-}
-
-package enum ClientCommand: Sendable {
-    case id
-    case name
-    case setName([UInt8])
-    case info
-    case list
-    /// ACL WHOAMI.
-    case user
+    package var application: String?
 }
 
 package enum CommandQuery: Sendable {

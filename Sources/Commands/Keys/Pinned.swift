@@ -23,6 +23,7 @@ extension CommandTable {
             "HOLDFAST RUN slot part...",
             "Runs a forwarded command, transaction or script.",
             .node,
+            .cluster,
             .commands,
             RequestReader.runPinned
         )
@@ -76,9 +77,7 @@ extension KeyedOperation {
 
 extension RequestReader {
     func runPinned(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        guard let slot = UInt16(exactly: try integer(frame, 2)), slot < HashSlot.count else {
-            throw .notInteger
-        }
+        let slot = try slot(frame, 2)
         var bytes: [UInt8] = []
         bytes.reserveCapacity(frame.byteCount)
         for index in 3..<frame.count { frame.withBytes(index) { bytes += $0 } }

@@ -109,11 +109,19 @@ extension CommandTable {
     private static let values = "numkeys [argument...]"
 
     static let scripts: [CommandRow] = [
-        .init("EVAL script \(values)", "Runs a Lua script.", .app, .commands, RequestReader.eval),
+        .init(
+            "EVAL script \(values)",
+            "Runs a Lua script.",
+            .app,
+            .database,
+            .commands,
+            RequestReader.eval
+        ),
         .init(
             "EVALSHA sha1 \(values)",
             "Runs a script that was loaded or run before.",
             .app,
+            .database,
             .commands,
             RequestReader.eval
         ),
@@ -121,6 +129,7 @@ extension CommandTable {
             "EVAL_RO script \(values)",
             "Runs a script that may only read.",
             .app,
+            .database,
             .commands,
             RequestReader.eval,
             flags: "readonly"
@@ -129,15 +138,23 @@ extension CommandTable {
             "EVALSHA_RO sha1 \(values)",
             "Runs a known script that may only read.",
             .app,
+            .database,
             .commands,
             RequestReader.eval,
             flags: "readonly"
         ),
-        .init("SCRIPT subcommand [argument...]", "Manages the known scripts.", .app, .arguments),
+        .init(
+            "SCRIPT subcommand [argument...]",
+            "Manages the known scripts.",
+            .app,
+            .shared,
+            .arguments
+        ),
         .init(
             "SCRIPT LOAD script",
             "Stores a script for all nodes, and returns its SHA-1 sum.",
             .app,
+            .shared,
             .arguments,
             RequestReader.loadScript
         ),
@@ -145,6 +162,7 @@ extension CommandTable {
             "SCRIPT EXISTS sha1...",
             "Returns whether each script is known.",
             .app,
+            .shared,
             .arguments,
             RequestReader.findScripts
         ),
@@ -152,6 +170,7 @@ extension CommandTable {
             "SCRIPT FLUSH [ASYNC|SYNC]",
             "Forgets the loaded scripts, and those that this node has run.",
             .app,
+            .cluster,
             .arguments,
             local: .script(.flush)
         ),
@@ -159,6 +178,7 @@ extension CommandTable {
             "SCRIPT KILL",
             "Fails, because no script runs for long.",
             .app,
+            .shared,
             .arguments,
             local: .reply(.error("NOTBUSY No scripts in execution right now."))
         ),

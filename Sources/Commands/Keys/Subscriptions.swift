@@ -32,6 +32,7 @@ extension CommandTable {
             "SUBSCRIBE channel...",
             "Listens to channels.",
             .app,
+            .application,
             .arguments,
             RequestReader.subscribe,
             flags: "pubsub"
@@ -40,6 +41,7 @@ extension CommandTable {
             "PSUBSCRIBE pattern...",
             "Listens to the channels that match.",
             .app,
+            .application,
             .arguments,
             RequestReader.subscribe,
             flags: "pubsub"
@@ -48,6 +50,7 @@ extension CommandTable {
             "UNSUBSCRIBE [channel...]",
             "Stops listening to channels.",
             .user,
+            .application,
             .arguments,
             RequestReader.unsubscribe,
             flags: "pubsub"
@@ -56,6 +59,7 @@ extension CommandTable {
             "PUNSUBSCRIBE [pattern...]",
             "Stops listening to patterns.",
             .user,
+            .application,
             .arguments,
             RequestReader.unsubscribe,
             flags: "pubsub"
@@ -64,12 +68,14 @@ extension CommandTable {
             "PUBSUB subcommand [argument...]",
             "Describes the subscriptions at this node.",
             .app,
+            .application,
             .arguments
         ),
         .init(
             "PUBSUB CHANNELS [pattern]",
             "Lists the channels with subscribers at this node.",
             .app,
+            .application,
             .commands,
             RequestReader.channels
         ),
@@ -77,6 +83,7 @@ extension CommandTable {
             "PUBSUB NUMSUB [channel...]",
             "Counts their subscribers at this node.",
             .app,
+            .application,
             .arguments,
             RequestReader.countSubscribers
         ),
@@ -84,6 +91,7 @@ extension CommandTable {
             "PUBSUB NUMPAT",
             "Counts the patterns at this node.",
             .app,
+            .application,
             .arguments,
             local: .subscription(.countPatterns)
         ),

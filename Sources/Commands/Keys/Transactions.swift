@@ -15,6 +15,7 @@ extension CommandTable {
             "MULTI",
             "Begins a transaction.",
             .app,
+            .database,
             .arguments,
             local: .transaction(.multi),
             flags: "fast"
@@ -23,6 +24,7 @@ extension CommandTable {
             "EXEC",
             "Runs the transaction, unless a watched key has changed.",
             .app,
+            .database,
             .commands,
             local: .transaction(.exec)
         ),
@@ -30,6 +32,7 @@ extension CommandTable {
             "DISCARD",
             "Drops the transaction.",
             .app,
+            .database,
             .arguments,
             local: .transaction(.discard),
             flags: "fast"
@@ -38,6 +41,7 @@ extension CommandTable {
             "WATCH key...",
             "Lets EXEC fail if one of the keys changes.",
             .app,
+            .database,
             .commands,
             RequestReader.watch,
             flags: "fast"
@@ -46,6 +50,7 @@ extension CommandTable {
             "UNWATCH",
             "Forgets the watched keys.",
             .app,
+            .database,
             .arguments,
             local: .transaction(.unwatch),
             flags: "fast"
@@ -78,7 +83,7 @@ package struct ClientTransaction: Sendable {
     private var known: [(position: Int, reply: RESPValue)] = []
     /// The positions of the commands whose null is a null array.
     private var nullArrays: [Int] = []
-    private var count = 0
+    package private(set) var count = 0
     private var hasFailed = false
     /// Whether a WATCH has failed. Its client may have sent EXEC without waiting for the reply.
     private var hasLostWatch = false

@@ -88,7 +88,7 @@ package final class AlivePlan: Plan {
 
     private func read(_ handles: ArraySlice<SessionHandle>) -> KeyedOperation {
         let first = Array(handles.prefix(AliveRequest.stepHandlesMax))
-        return begin(.read(handles), "ALIVE", first, .liveness(of: first))
+        return begin(.read(handles), "ALIVE", first, .liveness(of: first, in: request.application))
     }
 
     private func begin(_ step: Step, _ name: String, _ handles: [SessionHandle], _ action: Action)
@@ -105,9 +105,7 @@ package final class AlivePlan: Plan {
 }
 
 extension RESPValue {
-    fileprivate static let unexpected = error(
-        "ERR a node with another version sent an unexpected reply; upgrade all nodes"
-    )
+    fileprivate static let unexpected = RESPValue(.unexpectedReply)
     fileprivate static let oldLeader = RESPValue(
         .notDone(
             "OLDLEVEL the session's leader runs a release without SESSION ALIVE",

@@ -16,7 +16,7 @@
 package import Bytes
 package import HoldfastWire
 package import Keyspace
-import StateMachine
+package import StateMachine
 
 /// A request that may involve several groups.
 package enum MultiGroupOperation: Sendable {
@@ -30,19 +30,21 @@ package enum MultiGroupOperation: Sendable {
     case database(Call)
     case policy(PolicyCommand)
     case sessionKeys(SessionKeysRequest)
-    /// Returns at most `count` events of each group.
-    case events(EventCursor, count: Int, includesAdminEvents: Bool)
+    case events(EventCursor, EventQuery)
     case raiseLevel(ClusterLevel)
     case users(UsersRequest)
     case login(GuestLogin)
     /// Runs as an `AlivePlan`.
     case alive(AliveRequest)
+    /// Runs as an `ApplicationsPlan`.
+    case applications(ApplicationsRequest)
 
     package var isWrite: Bool {
         switch self {
         case .sessionKeys(let request): request.action.isWrite
         case .keys(let call), .database(let call): call.command.isWrite
         case .alive(let request): request.touches
+        case .applications(let request): request != .list
         case .policy(.set), .policy(.end), .raiseLevel, .users(.command), .login: true
         case .count, .scan, .list, .policy, .events, .users: false
         }
@@ -64,6 +66,8 @@ package struct Join: Sendable {
         var home: Int?
         /// The ids of the other nodes that DBSIZE asks. Each counts all groups that it leads.
         package var counters: [UInt64] = []
+        /// Those of the client's application.
+        package var databases = DatabaseSet.all
 
         package init(
             count: Int,
@@ -119,7 +123,7 @@ package struct Join: Sendable {
         (self.operation, self.groups) = (operation, groups)
         var arguments: [[UInt8]] { (0..<frame.count).map { frame.bytes($0) } }
         switch operation {
-        case .alive: preconditionFailure("it has a plan of its own")
+        case .alive, .applications: preconditionFailure("it has a plan of its own")
         case .keys(let call): try split(call)
         case .count(let call): count(call, arguments)
         case .scan(let cursor, let call): try scan(cursor, call)
@@ -127,6 +131,9 @@ package struct Join: Sendable {
             for group in groups.served {
                 list(call, from: [UInt8(ascii: "0")], at: slot(of: group))
             }
+        case .database(let call)
+        where call.command.handling == .allDatabases && groups.databases != .all:
+            parts = groups.databases.flushes(groupCount: groups.count, options: call.dropFirst())
         case .database(let call):
             let all = call.command.handling == .allDatabases ? nil : groups.home.map { [$0] }
             for group in call.command.isWrite ? all ?? Array(0..<groups.count) : groups.served {
@@ -151,26 +158,14 @@ package struct Join: Sendable {
             for group in 0..<groups.count {
                 add(group, .write(.raiseLevel(level)) { $0.reply }, arguments)
             }
-        case .events(let cursor, let count, let includesAdminEvents):
+        case .events(let cursor, let query):
             for group in 0..<groups.count {
                 let position = cursor.position(
                     of: group,
                     groupCount: groups.count,
                     cluster: groups.cluster
                 )
-                // A leader of the first release has no administrative events and refuses the
-                // request; then the client asks for session events only.
-                let name = includesAdminEvents ? "HOLDFAST EVENTS" : "SESSION EVENTS *"
-                let action = Action.events(
-                    after: position,
-                    count: count,
-                    includesAdminEvents: includesAdminEvents
-                )
-                add(
-                    group,
-                    action,
-                    Self.bytes("\(name) AFTER \(position.text) COUNT \(count)")
-                )
+                add(group, query.action(after: position), Self.bytes(query.text(after: position)))
             }
         }
     }
@@ -337,7 +332,7 @@ package struct Join: Sendable {
             )
         }
         return joined(values)
-            ?? .error("ERR a node with another version sent an unexpected reply; upgrade all nodes")
+            ?? RESPValue(.unexpectedReply)
     }
 
     private func joined(_ values: [RESPValue]) -> RESPValue? {
@@ -345,7 +340,7 @@ package struct Join: Sendable {
         case .sessionKeys(let request): return request.joined(values)
         case .policy(.list): return PolicyCommand.joined(values)
         case .policy, .raiseLevel, .users: return values.first
-        case .login, .alive: return nil
+        case .login, .alive, .applications: return nil
         case .events: return EventCursor.joined(values, of: groups.cluster)
         case .scan(let cursor, _): return page(values.first, from: cursor)
         case .list: return .array(Array(pages.joined()))

@@ -61,3 +61,9 @@ package final class MappedStep: Plan {
         .reply(transform(reply))
     }
 }
+
+extension ErrorReply {
+    static let unexpectedReply = ErrorReply(
+        "ERR a node with another version sent an unexpected reply; upgrade all nodes"
+    )
+}

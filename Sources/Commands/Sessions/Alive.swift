@@ -12,6 +12,7 @@ extension CommandTable {
             "SESSION ALIVE [TOUCH] handle...",
             "Returns whether sessions live. Applications may add TOUCH, which counts as a use.",
             .checker,
+            .sessions,
             .handles,
             RequestReader.alive
         )
@@ -22,6 +23,7 @@ extension CommandTable {
             "HOLDFAST ALIVE handle...",
             "Looks up handles of one group, for SESSION ALIVE.",
             .node,
+            .sessions,
             .handles,
             RequestReader.aliveStep
         ),
@@ -29,6 +31,7 @@ extension CommandTable {
             "HOLDFAST TOUCH handle...",
             "Restarts idle timeouts in one group, for SESSION ALIVE.",
             .node,
+            .sessions,
             .handles,
             RequestReader.touchStep
         ),
@@ -46,6 +49,7 @@ package struct AliveRequest: Sendable {
 
     let handles: [SessionHandle]
     let touches: Bool
+    let application: ApplicationID
 }
 
 extension MultiGroupOperation {
@@ -60,12 +64,14 @@ extension RequestReader {
     func alive(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let touches = frame.equals(2, "TOUCH")
         let all = try handles(frame, from: touches ? 3 : 2, atMost: AliveRequest.handlesMax)
-        return .multiGroup(.alive(AliveRequest(handles: all, touches: touches)))
+        return .multiGroup(
+            .alive(AliveRequest(handles: all, touches: touches, application: application.id))
+        )
     }
 
     func aliveStep(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let all = try handles(frame, from: 2, atMost: AliveRequest.stepHandlesMax)
-        return .keyed(slot: all[0].slot, action: .liveness(of: all))
+        return .keyed(slot: all[0].slot, action: .liveness(of: all, in: application.id))
     }
 
     func touchStep(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
@@ -96,8 +102,8 @@ extension RequestReader {
 extension Action {
     /// The reply has an entry for each of the first handles: null, an error, or the current handle,
     /// the time of the login, and whether a touch is due.
-    static func liveness(of handles: [SessionHandle]) -> Action {
-        .readSessions { .array($0.liveness(of: handles, now: $1).map(\.entry)) }
+    static func liveness(of handles: [SessionHandle], in application: ApplicationID) -> Action {
+        .readSessions { .array($0.liveness(of: handles, in: application, now: $1).map(\.entry)) }
     }
 
     static func touch(_ handles: [SessionHandle]) -> Action { .write(.touch(handles)) { $0.reply } }

@@ -11,6 +11,7 @@ extension CommandTable {
             "SESSION BIND id JWS proof",
             "Gives a new session a device key, a short-lived id and a refresh token. Experimental.",
             .app,
+            .sessions,
             .session,
             RequestReader.bind,
             absent: .unknownSession

@@ -17,6 +17,7 @@ extension CommandTable {
             """,
             "Creates a session, and returns its id.",
             .app,
+            .sessions,
             .session,
             RequestReader.create
         )
@@ -68,6 +69,7 @@ extension RequestReader {
             digest: SecretDigest(0, 0, 0, 0),
             subject: subject[...]
         )
+        create.application = application.id
         let options = try loginOptions(frame, &create)
         try checkSize(create)
         let issue = issue(
@@ -104,7 +106,7 @@ extension RequestReader {
         guard case .map(let pairs) = reply, case .bulk(let id)? = pairs.first?.value else {
             return reply
         }
-        return .map(pairs + [.init("challenge", .text(secrets.challenge(of: id)))])
+        return .map(pairs + [.init("challenge", .text(plainSecrets.challenge(of: id)))])
     }
 
     private func loginOptions(_ frame: RequestFrame, _ create: inout CreateSession)

@@ -25,6 +25,7 @@ extension CommandTable {
             "SESSION CHALLENGE id",
             "Returns a text for the session's device to sign.",
             .app,
+            .sessions,
             .session,
             RequestReader.challenge,
             absent: .null
@@ -33,6 +34,7 @@ extension CommandTable {
             "SESSION PROVE id challenge public-key signature",
             "Presents the device's signature of a challenge.",
             .app,
+            .sessions,
             .session,
             RequestReader.prove,
             absent: .null

@@ -106,7 +106,7 @@ extension RequestReader {
     {
         let proof = try DeviceProof(parsing: text[...])
         guard let key = key ?? proof.key else { throw .proof("has no 'jwk'") }
-        if let token, !proof.answers(secrets.challenge(of: token)) {
+        if let token, !proof.answers(plainSecrets.challenge(of: token)) {
             throw .proof("lacks the challenge of this token")
         }
         guard secrets.isSigned(proof.signedText, proof.signature, by: key) else {

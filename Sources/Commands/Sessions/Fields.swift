@@ -16,6 +16,7 @@ extension CommandTable {
             "SESSION GET id [field...]",
             "Returns the named fields of a session, or all.",
             .app,
+            .sessions,
             .session,
             RequestReader.getFields,
             absent: .null
@@ -24,6 +25,7 @@ extension CommandTable {
             "SESSION SET id [IFVERSION version] [REQ number] <field value>...",
             "Sets fields, and returns the session's new version.",
             .app,
+            .sessions,
             .session,
             RequestReader.setFields,
             absent: .null
@@ -32,6 +34,7 @@ extension CommandTable {
             "SESSION UNSET id [REQ number] field...",
             "Removes fields, and returns how many existed.",
             .app,
+            .sessions,
             .session,
             RequestReader.unsetFields,
             absent: .null
@@ -40,6 +43,7 @@ extension CommandTable {
             "SESSION TAKE id [REQ number] field",
             "Returns a field and removes it.",
             .app,
+            .sessions,
             .session,
             RequestReader.takeField,
             absent: .null

@@ -9,6 +9,7 @@ extension CommandTable {
             "SESSION HISTORY subject [COUNT count]",
             "Returns the events of a subject, newest first.",
             .app,
+            .sessions,
             .subject,
             RequestReader.history
         ),
@@ -16,6 +17,7 @@ extension CommandTable {
             "SESSION FORGET subject [BY actor]",
             "Ends the sessions of a subject, and erases its devices and the texts of its events.",
             .app,
+            .sessions,
             .subject,
             RequestReader.forget
         ),
@@ -24,17 +26,20 @@ extension CommandTable {
 
 extension RequestReader {
     func history(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        let subject = try subject(frame)[...]
+        let (subject, id) = (try subject(frame)[...], application.id)
         let count = try hasOnly("COUNT", frame) ? pageSize(frame, 4) : RequestBounds.pageDefault
         let read: @Sendable (StateMachine) -> RESPValue = {
-            .map([.init("events", .array($0.history(of: subject, limit: count).map(\.listed)))])
+            .map([
+                .init("events", .array($0.history(of: subject, in: id, limit: count).map(\.listed)))
+            ])
         }
         return .keyed(slot: frame.slot(2), action: .read(read, over: .events))
     }
 
     func forget(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let actor = try hasOnly("BY", frame) ? label(frame, 4) : []
-        let forget = ForgetSubject(subject: try subject(frame)[...], by: actor)
+        var forget = ForgetSubject(subject: try subject(frame)[...], by: actor)
+        forget.application = application.id
         return .keyed(slot: frame.slot(2), action: .write(.forget(forget)) { $0.reply })
     }
 

@@ -12,6 +12,7 @@ extension CommandTable {
             "HOLDFAST LOGIN subject argument...",
             "Creates the session of a login with FROM.",
             .node,
+            .sessions,
             .session,
             { reader in { frame throws(ErrorReply) in .keyed(try reader.login(frame).step) } }
         ),
@@ -19,6 +20,7 @@ extension CommandTable {
             "HOLDFAST HANDOVER id handle",
             "Ends the guest's session of a login with FROM.",
             .node,
+            .sessions,
             .session,
             RequestReader.handOver
         ),
@@ -26,6 +28,7 @@ extension CommandTable {
             "HOLDFAST ADOPT handle <field value>...",
             "Adds the guest's fields to the session of a login with FROM.",
             .node,
+            .sessions,
             .session,
             RequestReader.adopt
         ),

@@ -14,6 +14,7 @@ extension CommandTable {
             "SESSION LIST subject [AFTER cursor] [COUNT count]",
             "Lists the live sessions of a subject.",
             .app,
+            .sessions,
             .subject,
             RequestReader.list
         )
@@ -22,13 +23,13 @@ extension CommandTable {
 
 extension RequestReader {
     func list(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        let subject = try subject(frame)
+        let (subject, id) = (try subject(frame), application.id)
         guard frame.count > 3 else {
             return .keyed(
                 slot: frame.slot(2),
                 action: .read(
-                    { .array($0.list(subject[...]).map($0.listed)) },
-                    over: .sessions(of: subject)
+                    { .array($0.list(subject[...], in: id).map($0.listed)) },
+                    over: .sessions(of: subject, in: id)
                 )
             )
         }
@@ -48,7 +49,7 @@ extension RequestReader {
             }
         }
         let page: @Sendable (StateMachine) -> RESPValue = { [after, count] machine in
-            let rest = machine.list(subject[...]).drop { $0.sequence <= after }
+            let rest = machine.list(subject[...], in: id).drop { $0.sequence <= after }
             let page = rest.prefix(count)
             let last = rest.count > count ? page.last : nil
             return .map([
@@ -56,7 +57,10 @@ extension RequestReader {
                 .init("sessions", .array(page.map(machine.listed))),
             ])
         }
-        return .keyed(slot: frame.slot(2), action: .read(page, over: .sessions(of: subject)))
+        return .keyed(
+            slot: frame.slot(2),
+            action: .read(page, over: .sessions(of: subject, in: id))
+        )
     }
 
     /// Reads the number after `COUNT`.

@@ -14,6 +14,7 @@ extension CommandTable {
             "SESSION LOCK id milliseconds [REQ number [WAIT]]",
             "Takes a session's lock, and returns a fencing number; 0 if it is held.",
             .app,
+            .sessions,
             .session,
             RequestReader.lock,
             absent: .null
@@ -22,6 +23,7 @@ extension CommandTable {
             "SESSION UNLOCK id fence",
             "Releases a session's lock.",
             .app,
+            .sessions,
             .session,
             RequestReader.unlock,
             absent: .null

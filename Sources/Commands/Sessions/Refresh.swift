@@ -16,6 +16,7 @@ extension CommandTable {
             """,
             "Exchanges a refresh token for a new id and a new refresh token.",
             .app,
+            .sessions,
             .session,
             RequestReader.refresh,
             absent: .unknownSession
@@ -27,6 +28,7 @@ extension CommandTable {
             "HOLDFAST GENUINE <id|token>",
             "Returns whether the cluster has issued a token, before the gateway writes for it.",
             .node,
+            .sessions,
             .session,
             RequestReader.genuine
         )

@@ -11,6 +11,7 @@ extension CommandTable {
             "SESSION RENEW id [IDLE seconds] [TTL seconds]",
             "Restarts a session's idle timeout, and optionally sets new timeouts.",
             .app,
+            .sessions,
             .session,
             RequestReader.renew,
             absent: .unknownSession

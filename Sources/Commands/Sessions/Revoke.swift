@@ -11,6 +11,7 @@ extension CommandTable {
             "SESSION REVOKE <id|handle|token> [SUBJECT subject] [REASON text] [BY actor]",
             "Ends a session.",
             .app,
+            .sessions,
             .session,
             RequestReader.revoke,
             absent: .integer(0)
@@ -19,6 +20,7 @@ extension CommandTable {
             "SESSION REVOKEALL subject [EXCEPT <id|handle|token>] [REASON text] [BY actor]",
             "Ends all sessions of a subject.",
             .app,
+            .sessions,
             .subject,
             RequestReader.revokeAll
         ),
@@ -41,7 +43,7 @@ extension RequestReader {
             digest = secrets.digest(ofSecret: id.secret)
         }
         var revoke = RevokeSession(handle: handle, digest: digest)
-        revoke.family = family
+        (revoke.family, revoke.application) = (family, application.id)
         for index in stride(from: 3, to: frame.count, by: 2) {
             guard index + 1 < frame.count else { throw .syntax }
             if frame.equals(index, "SUBJECT") {
@@ -55,6 +57,7 @@ extension RequestReader {
 
     func revokeAll(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         var revoke = RevokeSubject(subject: try subject(frame)[...])
+        revoke.application = application.id
         for index in stride(from: 3, to: frame.count, by: 2) {
             guard index + 1 < frame.count else { throw .syntax }
             if frame.equals(index, "EXCEPT") {

@@ -15,6 +15,7 @@ extension CommandTable {
             """,
             "Gives a session a new id.",
             .app,
+            .sessions,
             .session,
             RequestReader.rotate,
             absent: .unknownSession

@@ -10,6 +10,7 @@ extension CommandTable {
             "SESSION SETALL subject [REQ number] <field value>...",
             "Sets fields in all sessions of a subject, and returns the number of sessions.",
             .app,
+            .sessions,
             .subject,
             { reader in { frame throws(ErrorReply) in try reader.changeAll(frame, sets: true) } }
         ),
@@ -17,6 +18,7 @@ extension CommandTable {
             "SESSION UNSETALL subject [REQ number] field...",
             "Removes fields from all sessions of a subject, and returns the number of sessions.",
             .app,
+            .sessions,
             .subject,
             { reader in { frame throws(ErrorReply) in try reader.changeAll(frame, sets: false) } }
         ),
@@ -26,6 +28,7 @@ extension CommandTable {
 extension RequestReader {
     fileprivate func changeAll(_ frame: RequestFrame, sets: Bool) throws(ErrorReply) -> Operation {
         var change = ChangeSubject(subject: try subject(frame)[...])
+        change.application = application.id
         var index = 3
         change.request = try fieldOptions(frame, &index, takesVersion: false).request
         guard index < frame.count else {

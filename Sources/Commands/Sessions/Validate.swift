@@ -15,6 +15,7 @@ extension CommandTable {
             """,
             "Checks an id, and restarts the idle timeout of its session.",
             .checker,
+            .sessions,
             .session,
             RequestReader.validate,
             absent: .unknownSession

@@ -72,7 +72,7 @@ struct BatchConnection: Sendable {
     }
 
     /// Connects and logs in to a node.
-    init(to node: NodeConfiguration, of cluster: KnownCluster, database: Int)
+    init(to node: NodeConfiguration, of cluster: KnownCluster, database: Int, application: String?)
         async throws(ProbeError)
     {
         name = "node \(node.name)"
@@ -98,6 +98,9 @@ struct BatchConnection: Sendable {
                 to: first,
                 &step
             )
+        }
+        if let application {
+            try await require(words("HELLO 2 APP") + [Array(application.utf8)])
         }
         try await require(words("SELECT \(database)"))
     }

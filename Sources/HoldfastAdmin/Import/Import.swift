@@ -48,8 +48,10 @@ package final class Import {
     /// A busy key may differ at each read.
     private static let checks = 2
 
-    package init(into cluster: KnownCluster, database: Int) async throws(ProbeError) {
-        target = try await ImportTarget(cluster, database: database)
+    package init(into cluster: KnownCluster, database: Int, application: String? = nil)
+        async throws(ProbeError)
+    {
+        target = try await ImportTarget(cluster, database: database, application: application)
     }
 
     /// Ends the import. Returns whether one was running.

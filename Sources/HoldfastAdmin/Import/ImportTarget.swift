@@ -14,16 +14,22 @@ final class ImportTarget {
     private(set) var hasEnded = false
     private let cluster: KnownCluster
     let database: Int
+    private let application: String?
 
     /// With a majority, one of these attempts comes after any election.
     private static let attempts = 5
 
-    init(_ cluster: KnownCluster, database: Int) async throws(ProbeError) {
-        (self.cluster, self.database) = (cluster, database)
-        reader = try await Self.connect(cluster, database, first: 0)
+    init(_ cluster: KnownCluster, database: Int, application: String?) async throws(ProbeError) {
+        (self.cluster, self.database, self.application) = (cluster, database, application)
+        reader = try await Self.connect(cluster, database, application, first: 0)
     }
 
-    private static func connect(_ cluster: KnownCluster, _ database: Int, first: Int)
+    private static func connect(
+        _ cluster: KnownCluster,
+        _ database: Int,
+        _ application: String?,
+        first: Int
+    )
         async throws(ProbeError) -> KeyReader
     {
         var problems: [String] = []
@@ -31,7 +37,12 @@ final class ImportTarget {
             let node = cluster.nodes[(first + step) % cluster.nodes.count]
             do {
                 return try await KeyReader { () async throws(ProbeError) in
-                    try await BatchConnection(to: node, of: cluster, database: database)
+                    try await BatchConnection(
+                        to: node,
+                        of: cluster,
+                        database: database,
+                        application: application
+                    )
                 }
             } catch {
                 problems.append(error.description)
@@ -206,7 +217,7 @@ final class ImportTarget {
             {
                 return replies
             }
-            reader = try await Self.connect(cluster, database, first: attempt)
+            reader = try await Self.connect(cluster, database, application, first: attempt)
         }
         return try await reader.send(commands)
     }

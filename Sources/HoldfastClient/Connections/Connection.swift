@@ -61,6 +61,7 @@ final class Connection: Sendable {
         tls: SharedTLS? = nil,
         credentials: HoldfastClient.Credentials? = nil,
         clusterID: String? = nil,
+        application: String? = nil,
         resolver: (any Resolver & Sendable)? = nil
     ) {
         let core = core
@@ -74,7 +75,8 @@ final class Connection: Sendable {
         helloCommand.and(context)
             .flatMap { helloCommand, context in
                 self.connect(timeout, resolver).flatMapThrowing { channel in
-                    core.value.helloCommand = helloCommand
+                    core.value.helloCommand =
+                        helloCommand + (application.map { ["APP", $0] } ?? [])
                     core.value.uncheckedClusterID = clusterID
                     let pipeline = channel.pipeline.syncOperations
                     if let context { try pipeline.addTLSClient(context, host: host) }

@@ -11,7 +11,13 @@ enum Handshake {
     static func loginError(_ text: String, after hello: [String]) -> HoldfastError? {
         let word = String(decoding: text.utf8.prefix { $0 != UInt8(ascii: " ") }, as: UTF8.self)
         let refusal = HoldfastError.Refusal(rawValue: word)
-        guard refusal.isAboutLogin else { return nil }
+        guard refusal.isAboutLogin else {
+            guard hello.dropLast().last == "APP", ["ERR", "NOPERM"].contains(word) else {
+                return nil
+            }
+            let message = "the cluster refused the application '\(hello.last ?? "")': \(text)"
+            return HoldfastError(.refused, outcome: .notDone, message: message, refusal: refusal)
+        }
         // HELLO 3 AUTH user password
         let login =
             hello.count < 5

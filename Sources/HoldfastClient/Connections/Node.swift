@@ -213,7 +213,8 @@ final class Node: Sendable {
             timeout: timeout,
             tls: tls,
             credentials: configuration.credentials,
-            clusterID: configuration.clusterID
+            clusterID: configuration.clusterID,
+            application: configuration.application
         )
     }
 

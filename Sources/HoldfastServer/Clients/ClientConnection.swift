@@ -47,6 +47,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     var parser: RequestParser
     let output: ReplyOutput
     var login = LoginProgress()
+    var activity = ClientActivity()
     var subscriptions = Subscriptions() { didSet { state.isSubscriber = subscriptions.count > 0 } }
     /// The memory of its replies that are still arriving from other nodes.
     var arrivingBytes = 0 { didSet { countMemory() } }
@@ -87,10 +88,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     var isOpen: Bool { phase == .open }
 
     /// The client's address and port, as Redis shows them.
-    var remoteEndpoint: String {
-        let remote = channel.remoteAddress
-        return "\(remote?.ipAddress ?? "?"):\(remote?.port ?? 0)"
-    }
+    var remoteEndpoint: String { channel.remoteAddress.endpoint }
 
     func endpoint(of node: NodeID) -> (host: String, port: Int)? {
         reactor.peers.address(of: node).map {
@@ -312,7 +310,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
 
     func answer(_ request: ClientRequest, with reply: RESPValue) {
         guard phase != .closed else { return }
-        reactor.statistics.record(request, reply, of: state, at: remoteEndpoint)
+        reactor.statistics.record(request, reply, of: state, &activity, at: remoteEndpoint)
         let source: LargeReply.Source = request.isReplyShared ? .store : .copy
         if request.sequence == pipeline.front {
             pipeline.removeFront()
@@ -332,7 +330,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
         guard request.sequence == pipeline.front else {
             return answer(request, with: session.reply(to: request.frame))
         }
-        reactor.statistics.record(request, .null, of: state, at: remoteEndpoint)
+        reactor.statistics.record(request, .null, of: state, &activity, at: remoteEndpoint)
         pipeline.removeFront()
         output.write(session, for: request)
         writeReadyReplies()
@@ -380,7 +378,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
             || reactor.largeRequests.enter(id, at: reactor.ticks)
     }
 
-    private var heldBytes: Int {
+    var heldBytes: Int {
         // A parsed request has a copy of its arguments, and a forwarded one another.
         parser.bufferedBytes + (state.isFromNode ? 2 : 3) * pipeline.requestBytes + pipeline.count
             * Limits.requestBytes

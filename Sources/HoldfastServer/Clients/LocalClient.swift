@@ -13,6 +13,7 @@ import NIOCore
 import RaftCore
 import Requests
 import Routing
+import StateMachine
 import Synchronization
 
 final class LocalClient: Sendable {
@@ -28,22 +29,29 @@ final class LocalClient: Sendable {
         _ arguments: [[UInt8]],
         within limit: Duration,
         for exchange: HttpExchange? = nil,
+        as sender: HttpSender = HttpSender(),
         inOwnTurn: Bool = false,
         done: @escaping @Sendable (LocalCall.Outcome) -> Void
     ) {
         let (frame, caller) = (RequestFrame(arguments: arguments), exchange?.request.caller)
         let reactor = exchange.map { self.reactor(of: $0.loop) } ?? reactors[0]
         if reactor.loop.inEventLoop, !inOwnTurn {
-            LocalCall(frame, limit, caller, done, reactor).start()
+            LocalCall(frame, limit, caller, sender, done, reactor).start()
         } else {
-            reactor.loop.execute { LocalCall(frame, limit, caller, done, reactor).serveLater() }
+            reactor.loop.execute {
+                LocalCall(frame, limit, caller, sender, done, reactor).serveLater()
+            }
         }
     }
 
     /// Runs a command, and returns its reply; throws if there is none within `limit`.
-    func send(_ arguments: [String], within limit: Duration) async throws(ProbeError) -> RESPValue {
+    func send(_ arguments: [String], within limit: Duration, as sender: HttpSender = HttpSender())
+        async throws(ProbeError) -> RESPValue
+    {
         let outcome: LocalCall.Outcome = await withCheckedContinuation { result in
-            call(arguments.map { Array($0.utf8) }, within: limit) { result.resume(returning: $0) }
+            call(arguments.map { Array($0.utf8) }, within: limit, as: sender) {
+                result.resume(returning: $0)
+            }
         }
         return try outcome.get()
     }
@@ -60,8 +68,33 @@ final class LocalClient: Sendable {
 struct Caller: Sendable {
     /// When the last bytes of its request were read.
     var sentAt = Instant.zero
+    var address: SocketAddress?
     /// Becomes `true` when it closes its side of the connection.
     let hasLeft = NIOLockedValueBox(false)
+}
+
+/// The user for whom a call runs, and the application in which.
+struct HttpSender: Sendable {
+    private static let anonymous = ArraySlice("default".utf8)
+
+    /// `nil` if the request has needed no login.
+    var user: User?
+    var application = ApplicationID.default
+
+    init(_ user: User? = nil) { (self.user, application) = (user, user?.application ?? .default) }
+
+    fileprivate var name: ArraySlice<UInt8> { user?.name ?? Self.anonymous }
+
+    /// Enters the application that a request names. Returns the problem if it cannot.
+    mutating func choose(_ name: String, at node: NodeContext) -> String? {
+        let id = node.users.applications.id(named: name.utf8)
+        guard id == application || user?.role.allows(.admin) != false else {
+            return "the user does not belong to the application '\(name)'"
+        }
+        guard let id else { return "there is no application '\(name)'; see 'holdfast apps list'" }
+        application = id
+        return nil
+    }
 }
 
 /// One call, on its reactor.
@@ -73,6 +106,7 @@ final class LocalCall: DispatchClient, TurnTaker {
     private let reactor: Reactor
     private let dispatcher: Dispatcher
     private let caller: Caller?
+    private var activity = ClientActivity()
     private let arrival = MonotonicClock.now()
     /// `nil` once it is parsed.
     private var frame: RequestFrame?
@@ -86,6 +120,7 @@ final class LocalCall: DispatchClient, TurnTaker {
         _ frame: RequestFrame,
         _ limit: Duration,
         _ caller: Caller?,
+        _ sender: HttpSender,
         _ done: @escaping (Outcome) -> Void,
         _ reactor: Reactor
     ) {
@@ -96,6 +131,8 @@ final class LocalCall: DispatchClient, TurnTaker {
         deadline = .now() + TimeAmount(limit)
         let state = ClientState(ClientOrigin(port: .standalone), reactor.view, reactor)
         state.identity = .cluster
+        state.enter(sender.application)
+        activity.httpUser = sender.name
         dispatcher = Dispatcher(state, bounds: reactor.limits.forPipeline)
         dispatcher.open(for: self)
         if reactor.isStopped { close() } else { tick() }
@@ -128,7 +165,7 @@ final class LocalCall: DispatchClient, TurnTaker {
     private func admit(_ frame: RequestFrame, at now: Instant) {
         let request: ClientRequest
         do {
-            let reader = reactor.view.reader
+            let reader = dispatcher.state.reader
             let command = try reader.command(frame)
             if let lookup = reader.lookup(frame, of: command) {
                 request = ClientRequest(lookup, frame, command, tick: reactor.ticks, at: arrival)
@@ -198,7 +235,13 @@ final class LocalCall: DispatchClient, TurnTaker {
         guard let request, request.access != .monitor else { return }
         // No client has asked for a node's own commands, such as the dashboard's reads of events.
         guard request.access != .node || caller != nil else { return }
-        reactor.statistics.record(request, reply, of: dispatcher.state, at: "?:0")
+        reactor.statistics.record(
+            request,
+            reply,
+            of: dispatcher.state,
+            &activity,
+            at: (caller?.address).endpoint
+        )
     }
 
     func close() { end(.failure(Self.stopping)) }

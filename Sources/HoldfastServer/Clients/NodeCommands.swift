@@ -4,6 +4,7 @@ import ClusterConfig
 import Commands
 import HoldfastWire
 import Keyspace
+import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Requests
@@ -42,9 +43,10 @@ struct NodeCommands {
             return .ok
         case .reset:
             client.reset()
+            connection.activity.account = nil
             Subscriber(connection).endAll { answer(.status("RESET")) }
         case .info(let sections):
-            var info = NodeInfo(reactor.node, port: port)
+            var info = NodeInfo(reactor.node, for: client)
             return .text(info.text(sections))
         case .command(let query): return query.reply
         case .configGet(let patterns): return settings(matching: patterns)
@@ -56,7 +58,14 @@ struct NodeCommands {
         case .upgradeStatus: return levels
         case .users(let query): return reply(to: query)
         case .salt(let name): return reactor.node.users.salt(of: name).map(RESPValue.text) ?? .null
-        case .slowLog(let command): return reactor.statistics.reply(to: command)
+        case .slowLog(let command): return reactor.statistics.reply(to: command, of: client)
+        case .report:
+            reactor.readLater(for: target) { [node = reactor.node] in
+                {
+                    node.diagnosis.withLockedValue { $0 }?.reply(of: node)
+                        ?? RESPValue(.notDone("UNAVAILABLE the node is starting"))
+                }
+            }
         case .latencies(let names): return reactor.statistics.latencies(of: names)
         case .members(let command): return try start(command)
         case .backup(.read(let number, let term, let index, let offset, let tag)):
@@ -73,7 +82,7 @@ struct NodeCommands {
             Authentication(connection).check(hello) {
                 answer($0.map(RESPValue.error) ?? reply(to: hello))
             }
-        case .select, .transaction, .script, .backup(.snapshot):
+        case .select, .transaction, .script, .backup(.snapshot), .backup(.done):
             preconditionFailure("`ClientState` starts these")
         }
         return nil
@@ -81,31 +90,43 @@ struct NodeCommands {
 
     private func reply(to hello: HelloRequest) -> RESPValue {
         if hello.isVersionUnknown { return RESPValue(.unknownProtocol) }
+        if let name = hello.application {
+            do { try client.choose(name) } catch { return RESPValue(error) }
+            connection.activity.account = nil
+        }
         if let version = hello.version { client.version = version }
         if let name = hello.name { client.name = name }
-        return .hello(client.version, id: number, mode: port == .cluster ? "cluster" : "standalone")
+        return .hello(
+            client.version,
+            id: connection.number,
+            mode: port == .cluster ? "cluster" : "standalone"
+        )
     }
 
-    /// The client's id, unique on this node.
-    private var number: Int64 {
-        Int64(clamping: client.id &* UInt64(reactor.node.reactorCount) &+ UInt64(reactor.index))
-    }
-
-    private func reply(to command: ClientCommand) -> RESPValue {
+    private func reply(to command: ClientCommand) -> RESPValue? {
         switch command {
-        case .id: return .integer(number)
+        case .id: return .integer(connection.number)
         case .name: return client.name.isEmpty ? .null : .bulk(client.name[...])
         case .setName(let name):
             client.name = name
             return .ok
-        case .info: return .text(clientInfo + "\n")
-        case .list:
-            // Only clients of this reactor: enough for a connection pool that looks for its own
-            // client.
-            let all = reactor.connections.values.sorted { $0.id < $1.id }
-            return .text(all.map { NodeCommands($0, request).clientInfo + "\n" }.joined())
-        case .user: return .text(user)
+        case .info: return .text(connection.line(at: MonotonicClock.now()))
+        case .user: return .bulk(client.shownUser[...])
+        case .list(let filter): search(filter, closes: false) { .text($0.joined()) }
+        case .kill(let filter, isOldForm: false): search(filter, closes: true) { .number($0.count) }
+        case .kill(let filter, isOldForm: true):
+            search(filter, closes: true) { $0.isEmpty ? .error("ERR No such client") : .ok }
         }
+        return nil
+    }
+
+    private func search(
+        _ filter: ClientFilter,
+        closes: Bool,
+        reply: @escaping @Sendable ([String]) -> RESPValue
+    ) {
+        let search = ClientSearch(filter, from: connection, closes: closes)
+        reactor.readLater(for: target) { { reply(search.run()) } }
     }
 
     /// Lists the users as Redis does, with the role instead of a command category.
@@ -119,19 +140,6 @@ struct NodeCommands {
                 return .text("user \(name) \(state) ~* &* -@all +@\(user.role.name)")
             }
         )
-    }
-
-    private var user: String {
-        client.isAnonymous ? "default" : String(decoding: client.userName, as: UTF8.self)
-    }
-
-    /// This connection's line in CLIENT LIST and CLIENT INFO.
-    private var clientInfo: String {
-        let name = String(decoding: client.name, as: UTF8.self)
-        let version = client.version.rawValue
-        return
-            "id=\(number) addr=\(connection.remoteEndpoint) name=\(name) db=\(client.database) "
-            + "user=\(user) resp=\(version)"
     }
 
     private func settings(matching patterns: [GlobPattern]) -> RESPValue {

@@ -6,8 +6,10 @@ import Commands
 import Glibc
 import Keyspace
 import NIOConcurrencyHelpers
+import NodeBasics
 import RaftCore
 import Requests
+import StateMachine
 
 struct NodeInfo {
     /// The version of Redis whose behavior this node follows.
@@ -21,12 +23,17 @@ struct NodeInfo {
 
     private let node: NodeContext
     private let port: ClientPort
+    /// The client's application, if it may learn nothing about the others.
+    private let confinement: ApplicationScope?
+    private let isMonitor: Bool
     /// Created only if a section needs it: monitors ask often, usually for few sections.
     private lazy var report = node.report()
 
-    init(_ node: NodeContext, port: ClientPort) {
+    init(_ node: NodeContext, for client: ClientState) {
         self.node = node
-        self.port = port
+        port = client.origin.port
+        confinement = client.isConfined ? client.reader.application : nil
+        isMonitor = client.has(.monitor)
     }
 
     /// Returns the requested sections; the default ones if none is named.
@@ -36,8 +43,8 @@ struct NodeInfo {
         let sections =
             Self.defaultSections.filter { includesDefaults || requested.contains($0.lowercased()) }
             + Self.extraSections.filter { includesAll || requested.contains($0.lowercased()) }
-            // Only by its name: it is long, and of no use to the tools that ask for everything.
-            + (requested.contains("history") ? ["History"] : [])
+            // Only by name: they are long, and of no use to the tools that ask for everything.
+            + ["History", "Users"].filter { requested.contains($0.lowercased()) }
         return
             sections
             .map { "# \($0)\r\n" + lines(of: $0).map { $0 + "\r\n" }.joined() }
@@ -91,11 +98,19 @@ struct NodeInfo {
                 "database_0:\(placement ?? "unknown")",
             ]
         case "Keyspace":
-            let led = node.board.snapshot().filter { $0.role == .leader && !$0.keyCounts.isEmpty }
-            return (0..<Database.selectable).compactMap { number in
-                let count = led.reduce(0) { $0 + $1.keyCounts[number] }
+            let led = node.board.snapshot().filter { $0.role == .leader }
+            return (confinement?.databases ?? .all).numbers.compactMap { number in
+                let count = led.reduce(0) { $0 + $1.usage.databases[Int(number)].count }
                 return count == 0 ? nil : "db\(number):keys=\(count),expires=0,avg_ttl=0"
             }
+        // The rest counts the sessions of all applications, and names addresses of their users.
+        case "Holdfast" where confinement != nil:
+            return [
+                "node:\(node.id.rawValue)", "name:\(node.localNode.name)",
+                "cluster_id:\(node.configuration.cluster.text)",
+            ]
+        case "Latency" where confinement != nil, "History" where confinement != nil: return []
+        case "Users" where isMonitor: return node.userLoads.enumerated().map { $1.line($0) }
         case "Holdfast": return report.holdfastLines
         case "Latency": return report.latencyLines
         case "History": return node.history.withLockedValue(\.lines)
@@ -134,6 +149,22 @@ struct CommandReport {
 extension NodeContext {
     var answeredRequests: UInt64 {
         meters.reduce(0) { $0 + $1.counts.withLockedValue(\.answered) }
+    }
+
+    /// The requests of each user that has sent any, by application and name.
+    var userLoads: [UserLoad] {
+        let applications = users.applications
+        var sums: [ReactorMeter.Account: UserLoad] = [:]
+        for meter in meters {
+            for (account, counts) in meter.counts.withLockedValue(\.users) {
+                let new = UserLoad(
+                    user: String(decoding: account.user, as: UTF8.self),
+                    application: applications.name(of: account.application)
+                )
+                sums[account, default: new].counts += counts
+            }
+        }
+        return sums.values.sorted { ($0.application, $0.user) < ($1.application, $1.user) }
     }
 
     /// Reports on the commands that were called, in the order of the command table.

@@ -10,13 +10,28 @@ import HoldfastWire
 import Keyspace
 import RaftCore
 import Requests
+import StateMachine
+
+/// What is known about the requests of one client.
+struct ClientActivity {
+    /// Its position in `ReactorMeter.Counts.users`; `nil` until it is needed, and after a login.
+    var account: Int?
+    /// The user of an HTTP request, whose call runs with the rights of a node.
+    var httpUser: ArraySlice<UInt8>?
+    /// The last answered request's index in the command table, and its arrival.
+    fileprivate(set) var last: (command: Int, at: Instant)?
+}
 
 final class RequestStatistics {
+    /// Twice the limit on users. Only a node that has outlived many of them reaches it.
+    private static let accountsMax = 2_000
+
     private let node: NodeContext
     private let meter: ReactorMeter
     private let view: NodeView
     /// The tick of the last request that went to the slow log.
     private var lastSlowTick: Int?
+    private var accounts: [ReactorMeter.Account: Int] = [:]
 
     init(_ node: NodeContext, _ meter: ReactorMeter, _ view: NodeView) {
         self.node = node
@@ -29,9 +44,11 @@ final class RequestStatistics {
         _ request: ClientRequest,
         _ reply: RESPValue,
         of client: ClientState,
+        _ activity: inout ClientActivity,
         at endpoint: @autoclosure () -> String
     ) {
         let error = reply.asError.map { request.errorLabel ?? $0.code }
+        activity.last = (request.command, request.arrival)
         let isLogin = request.access == .anyone
         // A wrong password always counts, whatever the client calls itself.
         if client.isFromNode || isLogin && request.operation?.isClusterLogin == true,
@@ -40,7 +57,17 @@ final class RequestStatistics {
             return
         }
         let microseconds = MonotonicClock.now().microseconds(since: request.arrival)
-        meter.recordReply(request.command, request.kind, after: microseconds, error: error)
+        var user: ArraySlice<UInt8> { activity.httpUser ?? client.shownUser[...] }
+        let account =
+            activity.account ?? position(of: .init(user: user, application: client.application))
+        activity.account = account
+        meter.recordReply(
+            request.command,
+            request.kind,
+            by: account,
+            after: microseconds,
+            error: error
+        )
         // Keep logins out of the slow log: their size would reveal the length of the password. Log
         // at most one request per tick: if the disk is slow, all requests are.
         guard microseconds >= Limits.slowLogThreshold, !isLogin, lastSlowTick != view.ticks else {
@@ -55,9 +82,21 @@ final class RequestStatistics {
                 slot: request.slot,
                 requestBytes: request.frame.byteCount,
                 clientAddress: endpoint(),
-                clientName: client.name
+                clientName: activity.httpUser == nil ? client.name : Array("http".utf8),
+                user: user,
+                application: client.application
             )
         )
+    }
+
+    private func position(of account: ReactorMeter.Account) -> Int {
+        if let known = accounts[account] { return known }
+        let kept =
+            accounts.count < Self.accountsMax
+            ? account : .init(user: ArraySlice("(others)".utf8), application: account.application)
+        let position = accounts[kept] ?? meter.add(kept)
+        accounts[kept] = position
+        return position
     }
 
     /// Counts a malformed session id, which may be a guess. The optional `IP address` pair after
@@ -70,22 +109,27 @@ final class RequestStatistics {
         node.guesses.record(start, at: MonotonicClock.now())
     }
 
-    /// Answers SLOWLOG. Shows the command, its slot and its size instead of the arguments: keys and
-    /// values are secrets.
-    func reply(to command: SlowLogCommand) -> RESPValue {
+    /// Answers SLOWLOG. Shows the command, its slot, its size and its user instead of the
+    /// arguments: keys and values are secrets.
+    func reply(to command: SlowLogCommand, of client: ClientState) -> RESPValue {
         let log = node.slowLog
+        let shown = log.requests.filter {
+            !client.isConfined || $0.application == client.application
+        }
         switch command {
-        case .count: return .number(log.requests.count)
+        case .count: return .number(shown.count)
         case .reset:
             log.removeAll()
             return .ok
-        case .list(let count): return .array(log.requests.prefix(count).map(Self.entry))
+        case .list(let count): return .array(shown.prefix(count).map(Self.entry))
         }
     }
 
     private static func entry(_ request: SlowRequest) -> RESPValue {
         let slot = request.slot.map { ["slot \($0)"] } ?? []
-        let arguments = [request.command] + slot + ["\(request.requestBytes) bytes"]
+        let user = String(decoding: request.user, as: UTF8.self)
+        let arguments =
+            [request.command] + slot + ["\(request.requestBytes) bytes", "user \(user)"]
         return .array([
             .integer(request.id), .number(request.answeredAt.millisecondsSince1970 / 1_000),
             .number(request.durationMicroseconds), .array(arguments.map(RESPValue.text)),
@@ -111,6 +155,11 @@ final class RequestStatistics {
             }
         )
     }
+}
+
+extension ClientState {
+    /// As in Redis, a client without a login is `default`.
+    var shownUser: [UInt8] { isAnonymous ? Array("default".utf8) : userName }
 }
 
 extension Operation {

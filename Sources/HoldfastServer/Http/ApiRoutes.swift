@@ -114,7 +114,11 @@ struct ApiRoutes {
     ) {
         HttpLogin(node.context).check(request, access, from: source, on: exchange.loop) {
             decision in
-            if case .refused(let refusal) = decision { return refuse(Problem(refusal)) }
+            let sender: HttpSender
+            switch decision {
+            case .refused(let refusal): return refuse(Problem(refusal))
+            case .accepted(let accepted): sender = accepted
+            }
             LargeWork.run(if: request.mustLeaveLoop) {
                 do throws(Problem) {
                     let command = try arguments()
@@ -122,7 +126,8 @@ struct ApiRoutes {
                     if let stricter = endpoint?.stricterAccess(for: command) {
                         return run(at: node, stricter, source, arguments: { command }, body: body)
                     }
-                    node.client.call(command, within: Limits.apiTimeout, for: exchange) {
+                    node.client.call(command, within: Limits.apiTimeout, for: exchange, as: sender)
+                    {
                         reply(for: $0, at: node.context, body)
                     }
                 } catch {

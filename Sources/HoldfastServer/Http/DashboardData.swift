@@ -17,16 +17,19 @@ extension NodeContext {
 
     /// Describes this node, the other dashboards, and the rights of `user`, who is `nil` if the
     /// cluster has no users.
-    func viewerJSON(_ user: String?) -> JSON {
-        let isOperator = user.map { users.user(named: Array($0.utf8))?.role.allows(.admin) == true }
+    func viewerJSON(_ user: User?) -> JSON {
+        let isOperator = user?.role.allows(.admin)
         // Only the configuration has HTTP ports.
         let others = configuration.nodes.compactMap { node -> JSON? in
             guard node.id != id, let port = node.httpPort else { return nil }
             return ["name": .text(node.name), "host": .text(node.host), "port": .number(port)]
         }
+        // The same goes for zones, which a reload can change.
+        let configured = diagnosis.withLockedValue { $0 }?.reloader?.nodes ?? configuration.nodes
+        let zones = configured.compactMap { node in node.zone.map { (node.name, JSON.text($0)) } }
         return [
             "node": .text(localNode.name), "isOperator": .flag(isOperator ?? true),
-            "others": .list(others),
+            "others": .list(others), "zones": .object(zones),
         ]
     }
 

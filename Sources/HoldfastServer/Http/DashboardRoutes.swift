@@ -11,6 +11,7 @@ import Bytes
 import ClusterStatus
 import Commands
 import HoldfastWire
+import StateMachine
 
 struct DashboardRoutes {
     private static let notFound = HttpReply(.notFound, "no such page\n")
@@ -22,7 +23,8 @@ struct DashboardRoutes {
     func reply(to request: HttpRequest) async -> HttpReply {
         switch request.path {
         case "/metrics", "/status", "/cluster", "/", "/dashboard.js", "/dashboard.css",
-            "/dashboard/viewer", "/dashboard/history", "/dashboard/policies", "/dashboard/events":
+            "/dashboard/viewer", "/dashboard/history", "/dashboard/policies", "/dashboard/events",
+            "/dashboard/apps":
             if let refusal = request.refusal(unless: ["GET", "HEAD"]) { return refusal }
             return await serveMonitoring(request)
         case "/sessions/list", "/sessions/history", "/sessions/end", "/sessions/end-all":
@@ -46,10 +48,10 @@ struct DashboardRoutes {
         }
         let node = observed.context
         let access: Access = request.path == "/dashboard/events" ? .admin : .monitor
-        let user: String?
+        let user: User?
         switch await HttpLogin(node).check(request, access) {
         case .refused(let reply): return reply
-        case .accepted(let name): user = name
+        case .accepted(let sender): user = sender.user
         }
         switch request.path {
         case "/metrics": return HttpReply(Metrics(of: node, server).text, type: Metrics.type)
@@ -60,6 +62,8 @@ struct DashboardRoutes {
         case "/dashboard/history": return json(await node.historyJSON())
         case "/dashboard/events":
             return HttpReply(await observed.events.value(), type: "application/json")
+        case "/dashboard/apps":
+            return await run(["HOLDFAST", "APPS", "LIST"], at: observed, isWrite: false)
         case "/dashboard/policies":
             return await run(["HOLDFAST", "POLICY", "LIST"], at: observed, isWrite: false)
         default: return Self.notFound
@@ -84,32 +88,43 @@ struct DashboardRoutes {
         guard let text = String(validating: request.body, as: UTF8.self) else {
             return HttpReply(.badRequest, "the body is not UTF-8\n")
         }
-        let name: String
+        let sender: HttpSender
         switch await HttpLogin(observed.context).check(request, .admin) {
         case .refused(let reply): return reply
-        case .accepted(let user): name = user ?? "dashboard"
+        case .accepted(let accepted): sender = accepted
         }
+        let name = sender.user.map { String(decoding: $0.name, as: UTF8.self) } ?? "dashboard"
         let auditArguments = ["REASON", "ended by an operator", "BY", name]
         let arguments: [String]
         switch request.path {
         case "/sessions/list":
-            return await run(["SESSION", "LIST", text], at: observed, isWrite: false)
+            return await run(["SESSION", "LIST", text], at: observed, as: sender, isWrite: false)
         case "/sessions/history":
-            return await run(["SESSION", "HISTORY", text], at: observed, isWrite: false)
+            return await run(
+                ["SESSION", "HISTORY", text],
+                at: observed,
+                as: sender,
+                isWrite: false
+            )
         case "/sessions/end": arguments = ["SESSION", "REVOKE", text] + auditArguments
         case "/sessions/end-all": arguments = ["SESSION", "REVOKEALL", text] + auditArguments
         default: return Self.notFound
         }
-        return await run(arguments, at: observed, isWrite: true)
+        return await run(arguments, at: observed, as: sender, isWrite: true)
     }
 
     /// Runs a command, and returns its reply as JSON.
-    private func run(_ arguments: [String], at observed: ObservedNode, isWrite: Bool) async
+    private func run(
+        _ arguments: [String],
+        at observed: ObservedNode,
+        as sender: HttpSender = HttpSender(),
+        isWrite: Bool
+    ) async
         -> HttpReply
     {
         let timeout = isWrite ? Limits.revokeTimeout : Limits.probeTimeout
         do {
-            let reply = try await observed.client.send(arguments, within: timeout)
+            let reply = try await observed.client.send(arguments, within: timeout, as: sender)
             guard case .error(let text) = reply else { return json(JSON(reply)) }
             let status: HttpStatus =
                 Self.blamesRequest(text) ? .badRequest : .serviceUnavailable

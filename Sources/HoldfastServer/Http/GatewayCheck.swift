@@ -23,8 +23,15 @@ final class GatewayCheck: Sendable {
     private let exchange: HttpExchange
     private let start = MonotonicClock.now()
     private let settings: Gateway
+    private let sender: HttpSender
 
-    init(_ observed: ObservedNode, _ settings: Gateway, _ exchange: HttpExchange) {
+    init(
+        _ observed: ObservedNode,
+        _ settings: Gateway,
+        _ sender: HttpSender,
+        _ exchange: HttpExchange
+    ) {
+        self.sender = sender
         self.observed = observed
         self.settings = settings
         self.exchange = exchange
@@ -56,7 +63,7 @@ final class GatewayCheck: Sendable {
         let (wait, level) = (request.wait ?? settings.wait, request.requiredLevel)
         var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
         arguments += request.clientOptions(behind: settings)
-        observed.client.call(arguments, within: .milliseconds(wait), for: exchange) {
+        observed.client.call(arguments, within: .milliseconds(wait), for: exchange, as: sender) {
             [self] result in
             let (reply, isRotationDue) = judge(result, requiring: level, isBearer: isBearer)
             let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
@@ -140,7 +147,7 @@ final class GatewayCheck: Sendable {
     /// stays valid as long as the policy allows, and the next request gets the same new one.
     private func rotate(_ id: ArraySlice<UInt8>, in reply: HttpReply, within limit: Duration) {
         let arguments = Array.words("SESSION", "ROTATE") + [Array(id)] + Array.words("GRACE", "600")
-        observed.client.call(arguments, within: limit, for: exchange) { [self] result in
+        observed.client.call(arguments, within: limit, for: exchange, as: sender) { [self] result in
             var reply = reply
             if case .success(let value) = result, let newID = ReplyFields(value).text("id") {
                 let cookie = "\(settings.cookie)=\(newID); \(settings.cookieAttributes)"

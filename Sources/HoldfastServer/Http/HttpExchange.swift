@@ -5,11 +5,15 @@
 //     /auth/...                        checker; none for a trusted proxy
 //     /v1/...                          that of the command; see `ApiRoutes`
 //     all others                       see `DashboardRoutes`
+//
+// `/apps/NAME` before `/auth/`, `/v1/` or `/sessions/` chooses an application. Trusted proxies and
+// operators need that; other users are in their own.
 
 import Bytes
 import ClusterConfig
 import Commands
 import NIOCore
+import StateMachine
 
 /// A request that waits for its reply. Any thread may work on it.
 final class HttpExchange: Sendable {
@@ -25,7 +29,8 @@ final class HttpExchange: Sendable {
         on loop: any EventLoop,
         deliver: @escaping @Sendable (HttpReply) -> Void
     ) {
-        self.request = request
+        self.request =
+            request.path.utf8.starts(with: "/apps/".utf8) ? request.withoutApplication : request
         self.server = server
         self.loop = loop
         self.deliver = deliver
@@ -76,7 +81,7 @@ final class HttpExchange: Sendable {
 
     private func checkSession() {
         admitProxy { [self] in
-            GatewayCheck($0, $1, self).run()
+            GatewayCheck($0, $1, $2, self).run()
         } else: { [self] in
             answerCheck(GatewayCheck.unavailable($0))
         }
@@ -86,7 +91,7 @@ final class HttpExchange: Sendable {
     /// proxy would send its users to the login page, although the proxy is at fault.
     @inline(__always)
     private func admitProxy(
-        _ serve: @escaping @Sendable (ObservedNode, Gateway) -> Void,
+        _ serve: @escaping @Sendable (ObservedNode, Gateway, HttpSender) -> Void,
         else refuse: @escaping @Sendable (String) -> Void
     ) {
         guard let (observed, settings) = server.nodeAndGateway else { return refuse("starting") }
@@ -95,18 +100,40 @@ final class HttpExchange: Sendable {
         if gateway.placeHeader != nil, observed.context.board.lowestLevel < .fourth {
             gateway.placeHeader = nil
         }
-        if gateway.trusts(ArraySlice(request.address.utf8)) { return serve(observed, gateway) }
+        if gateway.trusts(ArraySlice(request.address.utf8)) {
+            var sender = HttpSender()
+            let problem = request.application.flatMap { sender.choose($0, at: observed.context) }
+            return problem.map(refuse) ?? serve(observed, gateway, sender)
+        }
         HttpLogin(observed.context).check(request, .checker, on: loop) { [self, gateway] decision in
-            guard case .refused(let refusal) = decision else {
-                return LargeWork.run(if: request.mustLeaveLoop) { serve(observed, gateway) }
+            switch decision {
+            case .accepted(let sender):
+                LargeWork.run(if: request.mustLeaveLoop) { serve(observed, gateway, sender) }
+            case .refused(let refusal):
+                let reason = String(buffer: refusal.body).dropLast()
+                refuse("this proxy is not in gateway.trusted-proxies, and was refused: \(reason)")
             }
-            let reason = String(buffer: refusal.body).dropLast()
-            refuse("this proxy is not in gateway.trusted-proxies, and was refused: \(reason)")
         }
     }
 }
 
 extension HttpRequest {
+    /// Moves `/apps/NAME` from the path to `application`. Any other path stays, and is unknown.
+    fileprivate var withoutApplication: HttpRequest {
+        let parts = path.utf8.split(
+            separator: UInt8(ascii: "/"),
+            maxSplits: 4,
+            omittingEmptySubsequences: false
+        )
+        guard parts.count == 5, Application.isName(parts[2]),
+            ["auth", "v1", "sessions"].contains(String(Substring(parts[3])))
+        else { return self }
+        var request = self
+        request.application = String(Substring(parts[2]))
+        request.path = String(path[parts[2].endIndex...])
+        return request
+    }
+
     /// Returns a 405 reply unless the request uses one of `methods`.
     func refusal(unless methods: [String]) -> HttpReply? {
         guard !methods.contains(method) else { return nil }

@@ -54,6 +54,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
         socket = channel.pipeline.syncOperations
         connection = HttpConnection(channel, at: MonotonicClock.now())
         address = channel.remoteAddress?.ipAddress ?? ""
+        caller.address = channel.remoteAddress
         isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", address)
     }
 

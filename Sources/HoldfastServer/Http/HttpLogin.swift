@@ -20,8 +20,7 @@ import StateMachine
 
 struct HttpLogin {
     enum Decision {
-        /// The user's name; `nil` if the cluster has no users.
-        case accepted(String?)
+        case accepted(HttpSender)
         case refused(HttpReply)
     }
 
@@ -72,12 +71,16 @@ struct HttpLogin {
             isRemoteWithoutUsers: !node.users.isLoginRequired && !request.isLocal
         )
         if let error { return done(.refused(HttpReply(.serviceUnavailable, error + "\n"))) }
-        guard node.users.isLoginRequired else { return done(checkWithoutUsers(request, access)) }
+        guard node.users.isLoginRequired else {
+            return done(choose(request.application, after: checkWithoutUsers(request, access)))
+        }
         let readings = Self.readings(of: request, from: source, node.users)
         guard !readings.isEmpty else { return done(Self.challenge) }
-        Self.logIn(readings, node.users, on: loop) { [address = request.address] outcome in
+        Self.logIn(readings, node.users, on: loop) {
+            [address = request.address, application = request.application] outcome in
             switch outcome {
-            case .accepted(let user): done(checkRole(of: user, address, access))
+            case .accepted(let user):
+                done(choose(application, after: checkRole(of: user, address, access)))
             case .refused:
                 node.recordDenial(.loginRefused, from: address)
                 done(Self.challenge)
@@ -85,6 +88,14 @@ struct HttpLogin {
                 done(.refused(HttpReply(.serviceUnavailable, "too many logins wait; try later\n")))
             }
         }
+    }
+
+    private func choose(_ application: String?, after decision: Decision) -> Decision {
+        guard let application, case .accepted(var sender) = decision else { return decision }
+        return sender.choose(application, at: node).map {
+            .refused(HttpReply(.forbidden, $0 + "\n"))
+        }
+            ?? .accepted(sender)
     }
 
     static func readings(of request: HttpRequest, from source: Source, _ users: UserDirectory)
@@ -135,7 +146,7 @@ struct HttpLogin {
             return .refused(HttpReply(.forbidden, "open the page by the node's address\n"))
         }
         let isLocalOnly = node.users.rule != .notNeeded
-        if request.isLocal || !isLocalOnly { return .accepted(nil) }
+        if request.isLocal || !isLocalOnly { return .accepted(HttpSender()) }
         return .refused(
             HttpReply(
                 .forbidden,
@@ -164,14 +175,13 @@ struct HttpLogin {
     }
 
     private func checkRole(of user: User, _ address: String, _ access: Access) -> Decision {
-        let text = String(decoding: user.name, as: UTF8.self)
         guard user.role.allows(access) else {
             node.recordDenial(.commandRefused, by: user.name, from: address)
             return .refused(
                 HttpReply(.forbidden, "the role '\(user.role.name)' does not allow this\n")
             )
         }
-        return .accepted(text)
+        return .accepted(HttpSender(user))
     }
 
     /// Whether the browser opened the page by an IP address or by one of the node's names.

@@ -11,6 +11,8 @@ struct HttpRequest: Sendable {
     var method = "GET"
     /// The path without the query. Bytes other than ASCII are percent-encoded.
     var path: String
+    /// The name in a path `/apps/NAME/...`, which `path` then lacks.
+    var application: String?
     var query: ArraySlice<UInt8> = []
     var headers = HttpHeaders()
     /// The size of the request line and the headers as they were sent.

@@ -4,6 +4,7 @@
 import ClusterConfig
 import ClusterStatus
 import RaftCore
+import StateMachine
 
 struct Metrics {
     static let type = "text/plain; version=0.0.4; charset=utf-8"
@@ -27,6 +28,7 @@ struct Metrics {
         writeRequests()
         write(http)
         writeSessions()
+        writeApplications()
         writeGroups()
         output.write(ProcessStatistics.read())
     }
@@ -46,6 +48,11 @@ struct Metrics {
                 seconds
             )
         }
+        output.gauge(
+            "holdfast_last_backup_timestamp_seconds",
+            "Time of the cluster's last complete backup; 0 if there was none.",
+            report.lastBackup
+        )
         if let reload = report.reload {
             output.gauge(
                 "holdfast_config_last_reload_successful",
@@ -254,6 +261,45 @@ struct Metrics {
             "Wrong passwords, and commands without permission.",
             report.denials.total
         )
+    }
+
+    private mutating func writeApplications() {
+        let (table, loads) = (node.users.applications, node.userLoads)
+        let usage = node.board.snapshot().reduce(Usage.zero) { $0 + $1.usage }
+        func family(
+            _ name: String,
+            _ kind: MetricsOutput.Kind,
+            _ help: String,
+            _ value: (ApplicationID) -> some BinaryInteger
+        ) {
+            output.family(name, kind, help) { family in
+                for id in table.ids { family.sample(["app": table.name(of: id)], value(id)) }
+            }
+        }
+        family("holdfast_app_memory_bytes", .gauge, "Memory of an application on this node.") {
+            usage.memoryBytes(of: table.scope(of: $0))
+        }
+        family("holdfast_app_memory_limit_bytes", .gauge, "Its --max-memory; 0 for no limit.") {
+            table[$0]?.memoryBytesMax ?? 0
+        }
+        family("holdfast_app_sessions", .gauge, "Its sessions on this node, without session keys.")
+        {
+            usage.sessions(of: $0).count
+        }
+        family("holdfast_app_requests_total", .counter, "Its requests to this node.") { id in
+            loads.filter { $0.application == table.name(of: id) }.reduce(0) {
+                $0 + $1.counts.requests
+            }
+        }
+        output.family(
+            "holdfast_database_memory_bytes",
+            .gauge,
+            "Memory of a database on this node."
+        ) { family in
+            for (number, stored) in usage.databases.enumerated() where stored.count > 0 {
+                family.sample(["database": "\(number)"], stored.bytes)
+            }
+        }
     }
 
     private mutating func writeGroups() {

@@ -117,6 +117,8 @@ struct RecentEvents: Sendable {
         defer { timeout.cancel() }
         client.withGroup(group) { result.succeed($0.replica.machine) }
         // The search runs on a copy, outside the reactor.
-        return try? await result.futureResult.get().map(EventList.all)
+        return try? await result.futureResult.get().map {
+            EventList.all(in: $0, of: node.users.applications)
+        }
     }
 }

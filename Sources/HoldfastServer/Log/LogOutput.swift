@@ -83,7 +83,13 @@ package final class LogOutput: TextOutputStream, Sendable {
             set { base[metadataKey: key] = newValue }
         }
 
-        func log(event: LogEvent) { base.log(event: event) }
+        func log(event: LogEvent) {
+            base.log(event: event)
+            let now = NodeContext.unixSeconds
+            RecentWarnings.process.withLockedValue {
+                $0.add("\(event.message)", event.level, event.metadata ?? [:], at: now)
+            }
+        }
     }
 
     /// Queues one line. Drops it if the queue is full.

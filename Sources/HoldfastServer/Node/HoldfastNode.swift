@@ -18,6 +18,7 @@
 import ClusterConfig
 import LogStore
 package import Logging
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 package import NodeBasics
@@ -204,13 +205,15 @@ package struct HoldfastNode: Service {
             )
         }
         http.stage = .running(ObservedNode(context, LocalClient(reactors)))
+        let reloader = NodeReload(options, context, reactors, http)
+        context.diagnosis.withLockedValue { $0 = Diagnosis(reloader: reloader, http: http) }
         return HoldfastNode(
             context: context,
             reactors: reactors,
             listeners: listeners,
             http: http,
             manager: manager,
-            reloader: NodeReload(options, context, reactors, http)
+            reloader: reloader
         )
     }
 

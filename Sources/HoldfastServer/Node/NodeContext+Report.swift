@@ -42,7 +42,9 @@ extension NodeContext {
         addResources(to: &report)
         addMeters(to: &report)
         report.isPlaced = board.isPlaced
-        for status in board.snapshot() { report.add(status) }
+        let groups = board.snapshot()
+        report.lastBackup = groups[0].lastBackup
+        for status in groups { report.add(status) }
         return report
     }
 

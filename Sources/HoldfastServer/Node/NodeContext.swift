@@ -45,6 +45,10 @@ final class NodeContext: Sendable {
     let memoryUse = Atomic(0)
     /// The same of `Replica.snapshotBacklog`.
     let snapshotBacklog = Atomic(0)
+    /// The memory of each application that has a limit, by its number.
+    let applicationMemory = NIOLockedValueBox([Int](repeating: 0, count: ApplicationID.count))
+    /// Answers HOLDFAST REPORT; `nil` until the node has started.
+    let diagnosis = NIOLockedValueBox<Diagnosis?>(nil)
     /// The sum of all `ReplyReservation`s.
     let httpReplyBytes = Atomic(0)
     let clientMemory = NIOLockedValueBox(ClientMemory())

@@ -97,6 +97,17 @@ final class NodeReload: Sendable {
         return true
     }
 
+    /// The nodes of the file as it was last read.
+    var nodes: [NodeConfiguration] { latest.withLockedValue(\.nodes) }
+
+    /// The settings in force, by key. One that needs a restart has its value from the startup.
+    var settings: [String: String] {
+        let name = context.localNode.name
+        let new = latest.withLockedValue { $0 }.shownSettings(for: name)
+        return context.configuration.shownSettings(for: name)
+            .merging(new.filter { Self.isLive($0.key) }) { $1 }
+    }
+
     private static func isLive(_ key: String) -> Bool {
         // A running node does not use the last two.
         key == "log-level" || key.hasPrefix("gateway.") || key.hasPrefix("limits.")
@@ -142,7 +153,7 @@ extension Reactor {
     /// Applies new limits, to open connections too. Connections beyond a lower `clientsMax` stay.
     func apply(_ limits: ServerLimits) {
         self.limits = limits
-        view.reader = limits.reader
+        view.use(limits.reader)
         view.expireSlack = limits.expireSlack
         for connection in connections.values {
             connection.parser.limits = limits.forParser

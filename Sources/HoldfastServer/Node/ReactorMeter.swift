@@ -23,7 +23,18 @@ final class ReactorMeter: Sendable {
         var latency = Histogram()
     }
 
+    /// A user within an application. An operator may work in several.
+    struct Account: Hashable, Sendable {
+        let user: ArraySlice<UInt8>
+        let application: ApplicationID
+
+        /// An array would hash each of its bytes separately.
+        func hash(into hasher: inout Hasher) { user.withUnsafeBytes { hasher.combine(bytes: $0) } }
+    }
+
     struct Counts: Sendable {
+        /// In the order in which they have first sent a request.
+        var users: [(account: Account, counts: UserLoad.Counts)] = []
         /// The statistics of each command, in the order of `CommandTable.names`.
         var commands: [CommandStatistics]
         /// The number of answered requests, except those counted by `recordError`.
@@ -54,16 +65,31 @@ final class ReactorMeter: Sendable {
         counts = NIOLockedValueBox(Counts(commands: commands))
     }
 
+    /// Returns the position of a new account in `Counts.users`.
+    func add(_ account: Account) -> Int {
+        counts.withLockedValue { counts in
+            counts.users.append((account, UserLoad.Counts()))
+            return counts.users.count - 1
+        }
+    }
+
     /// Records the reply to a request. `command` is an index into `CommandTable.names`. `error` is
     /// the first word of the reply, or `ErrorLabel.script`, if the reply is an error.
     func recordReply(
         _ command: Int,
         _ kind: RequestKind,
+        by account: Int,
         after microseconds: UInt64,
         error: String?
     ) {
         counts.withLockedValue { counts in
             counts.answered += 1
+            // A request before the login has no user, and a redirection is no fault.
+            if error != "NOAUTH" {
+                counts.users[account].counts.requests &+= 1
+                counts.users[account].counts.microseconds &+= microseconds
+                if error != nil, error != "MOVED" { counts.users[account].counts.errors &+= 1 }
+            }
             if let error {
                 Self.countError(error, in: &counts)
                 if Self.rejectionWords.contains(error) {

@@ -26,6 +26,8 @@ struct SlowRequest: Sendable {
     var clientAddress: String
     /// The name that the client set for its connection; empty if it set none.
     var clientName: [UInt8]
+    var user: ArraySlice<UInt8>
+    var application: ApplicationID
 }
 
 /// The latest slow requests, at most `Limits.slowRequestsKept`.

@@ -31,8 +31,10 @@ struct GroupStatus: Sendable {
     /// The progress of each member; empty unless this node leads.
     var progress: [MemberProgress] = []
     var values = 0
-    /// The same by database.
-    var keyCounts: [Int] = []
+    /// By application and database.
+    var usage = Usage.zero
+    /// See `Signals.lastBackup`.
+    var lastBackup: UInt64 = 0
     /// With the session keys.
     var sessions = 0
     var sessionKeys = 0

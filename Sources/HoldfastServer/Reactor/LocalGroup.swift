@@ -3,6 +3,7 @@
 import RaftCore
 import Replica
 import Requests
+import StateMachine
 
 /// A group's replica, with its effects that are still to be executed.
 final class LocalGroup {
@@ -31,6 +32,8 @@ final class LocalGroup {
     var countedBytes = 0
     /// Its part in `NodeContext.snapshotBacklog`.
     var countedBacklog = 0
+    /// Its parts in `NodeContext.applicationMemory`.
+    var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)
     /// Whether the memory of another node that holds the group was full at the last tick.
     var hasFullVoter = false
 

@@ -91,9 +91,8 @@ extension Reactor {
         status.isRepairing = raft.isRepairing
         if raft.isLeader { status.progress = raft.progress.map { MemberProgress($0, in: raft) } }
         status.level = group.replica.machine.level
-        (status.values, status.keyCounts) = (
-            gauges.values, group.replica.machine.keyspace.keyCounts
-        )
+        (status.values, status.usage) = (gauges.values, group.replica.machine.usage)
+        status.lastBackup = group.replica.machine.signals.lastBackup
         status.sessionKeys = group.replica.machine.keyspace.sessionKeys.keyCount
         status.marks = group.replica.machine.keyspace.sessionKeys.markCount
         status.sessions = gauges.sessions + status.sessionKeys

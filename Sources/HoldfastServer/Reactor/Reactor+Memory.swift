@@ -1,8 +1,12 @@
 // Shares the limit on memory among the groups of all reactors. Each group reports what it uses
-// after its turn, and learns before the next what the others use.
+// after its turn, and learns before the next what the others use. The same goes for the limits of
+// applications.
 
 import ClusterConfig
+import NIOConcurrencyHelpers
 import Replica
+import Requests
+import StateMachine
 import Synchronization
 
 extension Reactor {
@@ -19,7 +23,33 @@ extension Reactor {
         return limit
     }
 
+    /// Tells a group what remains of each application's limit.
+    func updateQuotas(of group: LocalGroup) {
+        guard !view.quotas.isEmpty else { return }
+        group.replica.quotas = node.applicationMemory.withLockedValue { used in
+            view.quotas.map { quota in
+                var (rest, id) = (quota, quota.scope.id.index)
+                rest.bytes = max(0, quota.bytes - (used[id] - group.countedByApplication[id]))
+                return rest
+            }
+        }
+    }
+
+    /// Counts the memory of the applications that have a limit.
+    func countQuotas(of group: LocalGroup) {
+        if view.quotas.isEmpty { group.replica.quotas = [] }
+        for quota in view.quotas {
+            let id = quota.scope.id.index
+            let bytes = group.replica.inspect { $0.machine.memoryBytes(of: quota.scope) }
+            let growth = bytes - group.countedByApplication[id]
+            guard growth != 0 else { continue }
+            node.applicationMemory.withLockedValue { $0[id] += growth }
+            group.countedByApplication[id] = bytes
+        }
+    }
+
     func countMemory(of group: LocalGroup) {
+        if !view.quotas.isEmpty { countQuotas(of: group) }
         let (bytes, backlog) = group.replica.inspect { ($0.memoryUse, $0.snapshotBacklog) }
         if bytes != group.countedBytes {
             node.memoryUse.add(bytes - group.countedBytes, ordering: .relaxed)

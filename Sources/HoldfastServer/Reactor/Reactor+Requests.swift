@@ -45,8 +45,8 @@ extension Reactor: RequestHost {
         }
     }
 
-    func subscriberCount(of channel: ArraySlice<UInt8>) -> Int {
-        node.subscribers.withLockedValue { $0.audiences(of: channel) }.reduce(0) {
+    func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int {
+        node.subscribers.withLockedValue { $0.audiences(of: channel, in: application) }.reduce(0) {
             $0 + $1.clients.count
         }
     }

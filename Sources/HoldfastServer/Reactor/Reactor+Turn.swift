@@ -128,6 +128,7 @@ extension Reactor {
             // Of placed groups only the first is on every node.
             group.replica.publishesSince = isPlaced && group.id.rawValue > 0 ? nil : publishesSince
             group.replica.memoryLimit = memoryLimit(of: group)
+            updateQuotas(of: group)
             group.replica.endTurn(wallTime: now, monotonicTime: clockNow, into: &group.effects)
             countMemory(of: group)
             clock.catchUp(to: group.replica.inspect { $0.machine.time })

@@ -9,6 +9,8 @@ import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
+import Requests
+import StateMachine
 
 /// A message on its way to the subscribers of one reactor.
 struct Delivery: Sendable {
@@ -97,7 +99,10 @@ extension Reactor {
 
     /// Returns the subscriptions that match, and passes the message to the other reactors in them.
     private func findAudiences(of publication: Publication) -> [Audience] {
-        let found = node.subscribers.withLockedValue { $0.audiences(of: publication.channel) }
+        let owner = view.applications.owner(ofDatabase: publication.database)
+        let found = node.subscribers.withLockedValue {
+            $0.audiences(of: publication.channel, in: owner)
+        }
         // They are served from the end, and a channel comes before its patterns.
         let audiences = Array(found.reversed())
         for other in outgoing.indices where other != index {

@@ -7,6 +7,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import Requests
+import StateMachine
 
 /// The subscriptions of one connection.
 struct Subscriptions {
@@ -21,6 +22,7 @@ struct Subscriptions {
     private var patterns = Topics()
 
     var count: Int { channels.all.count + patterns.all.count }
+    var patternCount: Int { patterns.all.count }
     var memoryBytes: Int { channels.bytes + patterns.bytes }
 
     fileprivate subscript(arePatterns arePatterns: Bool) -> Topics {
@@ -70,6 +72,7 @@ struct Subscriber {
     func start(_ command: SubscriptionCommand, _ request: ClientRequest) throws(ErrorReply)
         -> RESPValue?
     {
+        let application = connection.state.application
         switch command {
         case .add(let arePatterns, let names):
             if reactor.isPlaced { try requireFirstGroup(names) }
@@ -103,12 +106,17 @@ struct Subscriber {
                 }
             }
         case .channels(let pattern):
-            readLater(request) { .array($0.channels(matching: pattern).map { .bulk($0[...]) }) }
+            readLater(request) {
+                .array($0.channels(matching: pattern, in: application).map { .bulk($0[...]) })
+            }
         case .countSubscribers(let names):
             let counts: @Sendable (Subscribers) -> RESPValue = { all in
                 .array(
                     names.flatMap {
-                        [.bulk($0[...]), .number(all[Topic(name: $0, isPattern: false)].count)]
+                        [
+                            .bulk($0[...]),
+                            .number(all[Topic(name: $0, isPattern: false, in: application)].count),
+                        ]
                     }
                 )
             }
@@ -116,7 +124,9 @@ struct Subscriber {
                 return subscribers.withLockedValue { counts($0) }
             }
             readLater(request, counts)
-        case .countPatterns: return .number(subscribers.withLockedValue(\.patterns.count))
+        case .countPatterns:
+            let patterns = subscribers.withLockedValue(\.patterns.keys)
+            return .number(patterns.count { $0.application == application })
         }
         return nil
     }
@@ -151,7 +161,10 @@ struct Subscriber {
         _ arePatterns: Bool,
         _ body: @escaping @Sendable (inout Subscriptions, [Topic]) -> [RESPValue]
     ) {
-        let topics = { @Sendable in names.map { Topic(name: $0, isPattern: arePatterns) } }
+        let application = connection.state.application
+        let topics = { @Sendable in
+            names.map { Topic(name: $0, isPattern: arePatterns, in: application) }
+        }
         let mustWait =
             reactor.topicChanges.isBehind
             && connection.subscriptions.count + names.count > Limits.topicsPerStep
@@ -234,7 +247,9 @@ struct Subscriber {
             return
         }
         // The names of keys are secrets, and the users may have changed.
-        guard connection.state.mayListen else { return connection.close() }
+        guard connection.state.has(.app), connection.state.application == topic.application else {
+            return connection.close()
+        }
         let start: [RESPValue] =
             topic.isPattern ? [.text("pmessage"), .bulk(topic.name[...])] : [.text("message")]
         connection.output.write(

@@ -3,15 +3,18 @@
 import Glibc
 import Keyspace
 import NIOConcurrencyHelpers
+import StateMachine
 
-/// A channel or a pattern.
+/// A channel or a pattern of one application.
 struct Topic: Hashable, Sendable {
     let name: [UInt8]
     let isPattern: Bool
+    let application: ApplicationID
     /// A name can be long, and is looked up several times.
     private let nameHash: Int
 
-    init(name: [UInt8], isPattern: Bool) {
+    init(name: [UInt8], isPattern: Bool, in application: ApplicationID) {
+        self.application = application
         self.name = name
         self.isPattern = isPattern
         var hasher = Hasher()
@@ -22,7 +25,7 @@ struct Topic: Hashable, Sendable {
     /// An array would compare each of its bytes separately.
     static func == (left: Topic, right: Topic) -> Bool {
         left.nameHash == right.nameHash && left.isPattern == right.isPattern
-            && left.name.count == right.name.count
+            && left.application == right.application && left.name.count == right.name.count
             && memcmp(left.name, right.name, left.name.count) == 0
     }
 
@@ -44,8 +47,11 @@ struct Subscribers: Sendable {
 
     subscript(topic: Topic) -> Set<ClientID> { clients[topic] ?? [] }
 
-    func channels(matching pattern: GlobPattern?) -> [[UInt8]] {
-        clients.keys.filter { !$0.isPattern && pattern?.matches($0.name[...]) != false }.map(\.name)
+    func channels(matching pattern: GlobPattern?, in application: ApplicationID) -> [[UInt8]] {
+        clients.keys.filter {
+            !$0.isPattern && $0.application == application
+                && pattern?.matches($0.name[...]) != false
+        }.map(\.name)
     }
 
     /// Returns `false`, and adds none, if the node would have too many channels or patterns.
@@ -67,11 +73,14 @@ struct Subscribers: Sendable {
     }
 
     /// Returns the subscriptions that match a channel.
-    func audiences(of channel: ArraySlice<UInt8>) -> [Audience] {
-        let matching = patterns.filter { $0.value.matches(channel) }.keys
-        return ([Topic(name: Array(channel), isPattern: false)] + matching).compactMap { topic in
-            clients[topic].map { Audience(topic: topic, clients: $0) }
-        }
+    func audiences(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> [Audience] {
+        let matching = patterns.filter {
+            $0.key.application == application && $0.value.matches(channel)
+        }.keys
+        return ([Topic(name: Array(channel), isPattern: false, in: application)] + matching)
+            .compactMap { topic in
+                clients[topic].map { Audience(topic: topic, clients: $0) }
+            }
     }
 }
 

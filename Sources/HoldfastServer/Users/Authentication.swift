@@ -50,6 +50,9 @@ struct Authentication {
     /// Closes the connection if its login is no longer valid: the client reconnects and logs in
     /// again. Running requests are answered first, because one of them may have made the change.
     func usersChanged() {
+        guard reactor.view.applications[client.application] != nil else {
+            return connection.closeAfterRunningRequests()
+        }
         switch client.identity {
         case .cluster: break
         case .anonymous where connection.login.isUnchecked && reactor.view.loginRule == .needed:
@@ -108,6 +111,10 @@ struct Authentication {
             return completion(Self.wrongPasswordError)
         }
         client.identity = identity
+        // The reactor may not have heard of the user's application yet.
+        reactor.view.applications = reactor.node.users.applications
+        if case .user(let user) = identity { client.enter(user.application) }
+        connection.activity.account = nil
         completion(nil)
     }
 

@@ -13,19 +13,24 @@ import StateMachine
 import Transport
 
 extension Reactor {
-    /// Copies the users from group 0; does nothing for other groups. If the users or the login rule
-    /// have changed, notifies the connections of all reactors.
+    /// Copies the users and applications from group 0; does nothing for other groups. If they or
+    /// the login rule have changed, notifies the connections of all reactors.
     func publishUsers(of group: LocalGroup) {
         guard group.id.rawValue == 0 else { return }
+        let applications = group.replica.machine.applications
+        let haveApplicationsChanged = applications != node.users.applications
+        if haveApplicationsChanged { node.users.applications = applications }
         let haveUsersChanged = node.users.replace(with: group.replica.machine.userList)
         let rule = currentRule(isProtected: group.replica.isClosed)
         node.users.rule = rule
         publishFirstDatabase(of: group, isCurrent: rule != .unknown)
-        guard haveUsersChanged || rule != view.loginRule else { return }
+        guard haveUsersChanged || haveApplicationsChanged || rule != view.loginRule else { return }
         logSecurityWarnings(for: rule)
         for other in reactors {
             other.loop.execute {
                 other.view.loginRule = rule
+                other.view.applications = other.node.users.applications
+                for case let group? in other.groups { other.countQuotas(of: group) }
                 for connection in other.connections.values {
                     Authentication(connection).usersChanged()
                 }

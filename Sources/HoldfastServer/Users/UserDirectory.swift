@@ -14,6 +14,7 @@ import StateMachine
 final class UserDirectory: Sendable {
     private struct State {
         var users: [User] = []
+        var applications = ApplicationTable()
         /// The positions in `users`, by name.
         var positions: [ArraySlice<UInt8>: Int] = [:]
         /// Any of the users' slow verifiers.
@@ -82,6 +83,12 @@ final class UserDirectory: Sendable {
         state.withLockedValue { state in
             if isRemoved { state.removals.insert(group) } else { state.removals.remove(group) }
         }
+    }
+
+    /// Set this before the users, who may belong to a new application.
+    var applications: ApplicationTable {
+        get { state.withLockedValue { $0.applications } }
+        set { state.withLockedValue { $0.applications = newValue } }
     }
 
     /// All users, ascending by name.

@@ -19,6 +19,7 @@ package struct SessionKeyEvent: Equatable, Sendable {
 
     package let kind: Kind
     package let handle: SessionHandle
+    package let database: UInt8
 }
 
 struct KeyJournal: Sendable {
@@ -41,6 +42,11 @@ struct KeyJournal: Sendable {
     private var positions: [UInt64: Int] = [:]
 
     var isEmpty: Bool { changes.isEmpty && events.isEmpty }
+
+    mutating func report(_ kind: SessionKeyEvent.Kind, _ handle: SessionHandle, in database: UInt8)
+    {
+        events.append(SessionKeyEvent(kind: kind, handle: handle, database: database))
+    }
 
     /// Most commands change one key, which needs no dictionary.
     func position(of handle: SessionHandle) -> Int? {

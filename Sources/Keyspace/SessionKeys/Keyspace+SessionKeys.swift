@@ -55,7 +55,7 @@ extension Keyspace {
         guard isExpired(record), journal.position(of: handle) == nil else {
             return note(handle, of: rule, is: nil)
         }
-        journal.events.append(SessionKeyEvent(kind: .expired, handle: handle))
+        journal.report(.expired, handle, in: key.database)
     }
 
     private mutating func note(_ handle: SessionHandle, of rule: Int, is record: RecordID?) {
@@ -113,7 +113,11 @@ extension Keyspace {
         }
         for (change, isRenamed) in zip(journal.changes, isSuccessor)
         where change.isCreation && !isRenamed {
-            journal.events.append(SessionKeyEvent(kind: .created, handle: change.handle))
+            journal.report(
+                .created,
+                change.handle,
+                in: sessionKeys.rules[change.rule].rule.database
+            )
         }
         return journal.events
     }
@@ -132,7 +136,11 @@ extension Keyspace {
             remove(record)
             sessionKeys.preventedCount &+= 1
             sessionKeys.rules[change.rule].preventedCount &+= 1
-            journal.events.append(SessionKeyEvent(kind: .prevented, handle: change.handle))
+            journal.report(
+                .prevented,
+                change.handle,
+                in: sessionKeys.rules[change.rule].rule.database
+            )
         }
         guard !names.isEmpty, let own = publications?[journal.publicationCount...] else { return }
         let kept = own.filter { !$0.isKeyEvent || !names.contains(DatabaseKey($0.message)) }
@@ -145,7 +153,7 @@ extension Keyspace {
         _ kind: SessionKeyEvent.Kind
     ) {
         sessionKeys.rules[rule].marks.append(.init(hash: handle.high, time: time))
-        journal.events.append(SessionKeyEvent(kind: kind, handle: handle))
+        journal.report(kind, handle, in: sessionKeys.rules[rule].rule.database)
     }
 
     private mutating func noteGap(ifChanged old: SessionKeyRule) {
@@ -156,7 +164,7 @@ extension Keyspace {
         let handle = sessionKeys.scopes[scope].nextGap
         sessionKeys.scopes[scope].gapCount &+= 1
         guard databases[Int(old.database)].index.count > 0 else { return }
-        journal.events.append(SessionKeyEvent(kind: .uncovered, handle: handle))
+        journal.report(.uncovered, handle, in: old.database)
     }
 
     /// The handle of the event that says that keys of a database have lost their rule.
@@ -172,7 +180,7 @@ extension Keyspace {
         let handle = sessionKeys.scopes[scope].nextFlush
         sessionKeys.scopes[scope].flushCount &+= 1
         guard databases[Int(database)].index.count > 0 else { return }
-        journal.events.append(SessionKeyEvent(kind: .flushed, handle: handle))
+        journal.report(.flushed, handle, in: database)
         sessionKeys.scopes[scope].flushed.add(databases[Int(database)].index)
         for rule in sessionKeys.rules.indices
         where sessionKeys.rules[rule].rule.database == database {

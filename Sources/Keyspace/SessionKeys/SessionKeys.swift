@@ -42,11 +42,30 @@ package struct SessionKeys: Sendable {
 
         package var markCount: Int { marks.liveCount }
 
+        /// A mark keeps `high`. That has the key's slot, so that a split can divide the marks, but
+        /// in a form that only the seed reveals.
         func handle(of name: ArraySlice<UInt8>) -> SessionHandle {
-            SessionHandle(
-                high: SipHash.hash(name, seed: seed),
+            let hash = SipHash.hash(name, seed: seed) >> Self.slotBits
+            return SessionHandle(
+                high: hash | UInt64(HashSlot.of(name) ^ pad(for: hash)) << (64 - Self.slotBits),
                 low: SipHash.hash(name, seed: HashSeed(low: seed.low, high: ~seed.high))
             )
+        }
+
+        private static let slotBits: UInt64 = 14
+
+        private func pad(for hash: UInt64) -> UInt16 {
+            let word = SipHash.hash(SessionHandle(high: hash << Self.slotBits, low: 0), seed: seed)
+            return UInt16(word >> (64 - Self.slotBits))
+        }
+
+        fileprivate func marks(in slots: ClosedRange<UInt16>) -> MarkQueue {
+            var kept = MarkQueue()
+            for mark in (0..<marks.count).lazy.map({ marks[$0] }) where mark.leftAt != nil {
+                let slot = UInt16(mark.hash >> (64 - Self.slotBits)) ^ pad(for: mark.hash)
+                if slots.contains(slot) { kept.append(mark) }
+            }
+            return kept
         }
 
         func end(ofMarkAt position: Int) -> MachineTime {
@@ -111,8 +130,13 @@ package struct SessionKeys: Sendable {
         return rules.count < count
     }
 
-    /// Takes the rules of a database from another group, after its keys were copied.
-    package mutating func adopt(database: UInt8, from source: SessionKeys, withMarks: Bool) {
+    /// Takes the rules of a database from another group, after its keys were copied, and the marks
+    /// of the keys in `slots`.
+    package mutating func adopt(
+        database: UInt8,
+        from source: SessionKeys,
+        marksIn slots: ClosedRange<UInt16>?
+    ) {
         guard let old = source.scope(of: database).map({ source.scopes[$0] }) else { return }
         scopes.append(
             Scope(
@@ -128,7 +152,7 @@ package struct SessionKeys: Sendable {
                 ActiveRule(
                     rule: active.rule,
                     seed: old.seed,
-                    marks: withMarks ? active.marks : MarkQueue()
+                    marks: slots.map(active.marks(in:)) ?? MarkQueue()
                 )
             )
         }

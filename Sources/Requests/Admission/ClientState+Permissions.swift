@@ -7,14 +7,15 @@
 
 import Bytes
 package import Commands
-import HoldfastWire
+package import HoldfastWire
 import RaftCore
 import StateMachine
 
 extension ClientState {
     /// Returns `nil` if the request may run.
     func authorize(_ request: ClientRequest) -> RefusalReason? {
-        if request.access == .anyone || hasClusterKeys { return nil }
+        if request.access == .anyone { return nil }
+        if hasClusterKeys { return authorizeByScope(request) }
         let error =
             requiresClusterKeys(request)
             ? .onlyForNodes(isLoggedIn: !isAnonymous)
@@ -22,7 +23,53 @@ extension ClientState {
         // Nodes and operators may connect beyond the client limit (`ConnectionReserve`). A refused
         // request forfeits that reservation.
         if error != nil { withdrawReservation() }
-        return error
+        return error ?? authorizeByScope(request)
+    }
+
+    /// Keeps a client within its application. The client's node has done that for a forwarded one.
+    private func authorizeByScope(_ request: ClientRequest) -> RefusalReason? {
+        guard node.hasApplications || application != .default, !isFromNode else { return nil }
+        switch request.scope {
+        case .database: return authorize(database: database)
+        case .cluster where isConfined:
+            host.recordRefusedCommand(by: userName, from: origin.address)
+            return .sharedByApplications(command: CommandTable.names[request.command])
+        case .connection, .sessions, .application, .shared, .cluster: return nil
+        }
+    }
+
+    func authorize(database: UInt8) -> RefusalReason? {
+        let own = reader.application.databases
+        guard !own.contains(database) else { return nil }
+        host.recordRefusedCommand(by: userName, from: origin.address)
+        return .foreignDatabase(application: node.applications.name(of: application), own.numbers)
+    }
+
+    /// Whether the client may learn nothing about other applications.
+    package var isConfined: Bool {
+        guard node.hasApplications else { return false }
+        return if case .user(let user) = identity { !user.role.spansCluster } else { false }
+    }
+
+    /// Whether the client has the rights of `access`, for an option that needs more than its row.
+    package func has(_ access: Access) -> Bool {
+        switch (node.loginRule, identity) {
+        case (_, .cluster), (.notNeeded, _): true
+        case (.neededUnlessLocal, _): origin.isLocal
+        case (.needed, .user(let user)): user.role.allows(access)
+        case (.needed, .anonymous), (.removed, _), (.unknown, _): false
+        }
+    }
+
+    /// Enters the application that HELLO names.
+    package func choose(_ name: String) throws(ErrorReply) {
+        guard node.loginRule != .unknown else { throw RefusalReason.usersUnknown.error }
+        guard node.applications.id(named: name.utf8) != application else { return }
+        guard has(.admin) else {
+            host.recordRefusedCommand(by: userName, from: origin.address)
+            throw ErrorReply("NOPERM only an operator may choose an application")
+        }
+        enter(try node.applications.require(name))
     }
 
     /// Whether the request needs the cluster's keys, because only nodes may send it. A node without
@@ -52,16 +99,6 @@ extension ClientState {
         case .notNeeded: return false
         case .neededUnlessLocal: return !origin.isLocal
         case .needed, .removed, .unknown: return true
-        }
-    }
-
-    /// Whether the client may get the messages that it has subscribed to.
-    package var mayListen: Bool {
-        switch (node.loginRule, identity) {
-        case (_, .cluster), (.notNeeded, _): true
-        case (.neededUnlessLocal, _): origin.isLocal
-        case (.needed, .user(let user)): user.role.allows(.app)
-        case (.needed, .anonymous), (.removed, _), (.unknown, _): false
         }
     }
 
@@ -156,7 +193,8 @@ extension ClientRequest {
     fileprivate var needsUsers: Bool {
         switch operation {
         case .local(.authenticate(let credentials)): !credentials.isClusterLogin
-        case .local(.hello(let hello)): hello.credentials.map { !$0.isClusterLogin } ?? false
+        case .local(.hello(let hello)):
+            hello.application != nil || hello.credentials?.isClusterLogin == false
         case .local(.users): true
         case .local: access == .admin || usesData
         case .keyed, .multiGroup, nil: true

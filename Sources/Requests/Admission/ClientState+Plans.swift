@@ -28,7 +28,7 @@ extension ClientState {
         guard command.handling != .message else {
             guard call[1].count <= KeyspaceLimits.channelBytes else { return }
             // Counted now: parsing has a time limit, and a batch of replies from a leader has none.
-            let count = host.subscriberCount(of: call[1])
+            let count = host.subscriberCount(of: call[1], in: application)
             return request.plan = MappedStep(keyed) {
                 if case .integer = $0 { .number(count) } else { $0 }
             }
@@ -37,7 +37,7 @@ extension ClientState {
             request.frame,
             of: command,
             in: scope,
-            node.reader,
+            reader,
             slackMax: node.expireSlack
         ) {
             // As a read, so that the page views of a shared connection do not wait for each other.
@@ -67,6 +67,8 @@ extension ClientState {
                 return .step(request.rule.isWrite ? withRequester(step, request.frame) : step)
             case .multiGroup(.alive(let alive)):
                 return .plan(AlivePlan(alive, groupCount: node.groupCount))
+            case .multiGroup(.applications(let change)):
+                return .plan(try plan(of: change, request.frame))
             case .multiGroup(let operation): return .plan(try plan(of: operation, request.frame))
             case .local(let command): return try start(command)
             }
@@ -84,8 +86,22 @@ extension ClientState {
             guard 0..<Int64(Database.selectable) ~= number else {
                 throw ErrorReply("ERR DB index is out of range")
             }
-            database = UInt8(number)
+            // Some clients select 0 although they use only sessions.
+            if number > 0, let reason = authorize(database: UInt8(number)) {
+                return .refused(reason)
+            }
+            selectedDatabase = UInt8(number)
             return .reply(.ok)
+        case .backup(.done):
+            guard !host.hasMember(below: .fourth) else { throw .oldLevel(needing: .fourth) }
+            let report = Command.report([SessionEvent(.backupTaken, of: [], by: requester())])
+            var step = KeyedOperation(
+                slot: 0,
+                action: .write(report) { $0.reply },
+                frame: report.logged
+            )
+            step.reach = .anyNode
+            return .step(step)
         case .backup(.snapshot(let number)):
             let slots = host.leaders.slots(ofGroup: Int(try node.group(numbered: number).rawValue))
             var step = KeyedOperation(slot: slots.lowerBound, action: .backup)
@@ -150,14 +166,32 @@ extension ClientState {
             cluster: node.cluster,
             scope: scope
         )
+        groups.databases = reader.application.databases
         groups.counters = counters.map(\.rawValue).sorted()
         var join = try Join(operation, frame, in: groups, now: host.timeOfDay)
         join.parts = join.parts.map { withRequester($0, frame) }
         return JoinPlan(join)
     }
 
+    private func plan(of request: ApplicationsRequest, _ frame: RequestFrame) throws(ErrorReply)
+        -> ApplicationsPlan
+    {
+        guard !host.hasMember(below: .fourth) else { throw .oldLevel(needing: .fourth) }
+        let entries = host.leaders.entries
+        let placed = Set(entries.flatMap(\.members)).map { member in
+            entries.indices.filter { entries[$0].members.contains(member) }
+        }
+        let held = node.isPlaced ? placed : [Array(entries.indices)]
+        return ApplicationsPlan(request, groupCount: node.groupCount, groupsByNode: held) {
+            change in
+            var step = KeyedOperation(slot: 0, action: .write(.applications(change)) { $0.reply })
+            step.reach = .anyNode
+            return self.withRequester(step, frame)
+        }
+    }
+
     private func check(_ command: UserCommand) throws(ErrorReply) {
-        if case .add = command, !host.hasClusterKeys {
+        if command.addsUser, !host.hasClusterKeys {
             throw ErrorReply(
                 "ERR users need keys, by which nodes recognize each other: name a keys file in the "
                     + "configuration"
@@ -212,8 +246,7 @@ extension ClientState {
         // wrapped change. At cluster level 1, forward the original command instead, because the
         // leader may run the first release, which records no such events.
         if max(host.level(of: GroupID(0)), change.level).hasAuditEvents {
-            let arguments = ["HOLDFAST", "LOG", attributed.text]
-            part.frame = RequestFrame(arguments: arguments.map { Array($0.utf8) })
+            part.frame = attributed.logged
         }
         return part
     }
@@ -229,7 +262,21 @@ extension NodeView {
     }
 }
 
+extension UserCommand {
+    fileprivate var addsUser: Bool {
+        switch self {
+        case .add, .addTo: true
+        case .change, .remove, .close, .password, .move: false
+        }
+    }
+}
+
 extension Command {
+    /// The request by which another node logs this command in group 0.
+    fileprivate var logged: RequestFrame {
+        RequestFrame(arguments: ["HOLDFAST", "LOG", text].map { Array($0.utf8) })
+    }
+
     /// The encoded command, as an argument of `HOLDFAST LOG`.
     package var text: String {
         var writer = ByteWriter(capacity: 512)

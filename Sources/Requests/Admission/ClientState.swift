@@ -70,11 +70,14 @@ package final class ClientState {
     let node: NodeView
     let host: any RequestHost
     package var identity = Identity.anonymous
+    /// It outlasts the end of a login, for the requests that are still running.
+    package private(set) var application = ApplicationID.default
     package var category = Category.client
     package var version = RESPVersion.two
     /// The name from CLIENT SETNAME or HELLO.
     package var name: [UInt8] = []
-    package internal(set) var database: UInt8 = 0
+    /// The number of SELECT. 0 means the application's first database.
+    var selectedDatabase: UInt8 = 0
     package var transaction = ClientTransaction()
     package var isSubscriber = false
     /// The name of `NodeNames` by which the client has announced itself as a node.
@@ -114,8 +117,24 @@ package final class ClientState {
         identity = .anonymous
         version = .two
         name = []
-        database = 0
+        (application, selectedDatabase) = (.default, 0)
         transaction = ClientTransaction()
+    }
+
+    /// Sets the application after a login, or an operator's choice.
+    package func enter(_ id: ApplicationID) {
+        guard id != application else { return }
+        (application, selectedDatabase) = (id, 0)
+        transaction = ClientTransaction()
+    }
+
+    package var reader: RequestReader { node.reader(for: application) }
+
+    package var database: UInt8 { database(for: selectedDatabase) }
+
+    private func database(for number: UInt8) -> UInt8 {
+        guard number == 0, application != .default else { return number }
+        return node.applications[application]?.databases.first ?? 0
     }
 
     /// Where the selected database is. Another node forwards plain commands only if it is spread.
@@ -132,8 +151,7 @@ package final class ClientState {
         guard node.isPlaced, command.handling == .message, !transaction.isOpen, !isFromNode else {
             return scope
         }
-        // Of placed groups only the first reaches the subscribers of every node.
-        return KeyScope(database: 0, isTogether: true, groupCount: node.groupCount)
+        return scope.atFirstGroup
     }
 
     // MARK: Admission
@@ -150,7 +168,7 @@ package final class ClientState {
         do throws(ErrorReply) {
             let isClusterPort = origin.port == .cluster
             let envelope = isClusterPort && isFromNode ? try Envelope(opening: &frame) : nil
-            let reader = envelope.map { node.reader.reader(for: $0) } ?? node.reader
+            let reader = envelope.map(self.reader.reader) ?? self.reader
             let command = try reader.command(frame)
             guard isClusterPort || !command.access.requiresClusterPort else {
                 return refuse(.wrongPort)
@@ -238,7 +256,9 @@ package final class ClientState {
             return try transaction.queue(operation, in: scope)
         }
         switch command {
-        case .transaction, .select(Int64(database)): try transaction.queue(reply: .ok)
+        case .transaction: try transaction.queue(reply: .ok)
+        case .select(let number) where UInt8(exactly: number).map(database(for:)) == database:
+            try transaction.queue(reply: .ok)
         case .select:
             throw ErrorReply("ERR a transaction cannot change the database; SELECT before MULTI")
         case .reply, .time, .info, .configGet:

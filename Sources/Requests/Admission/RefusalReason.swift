@@ -18,6 +18,9 @@ package enum RefusalReason: Error, Equatable {
     case removedNode
     case usersUnknown
     case changesOneGroup(object: String)
+    /// With the databases that the client's application has.
+    case foreignDatabase(application: String, [UInt8])
+    case sharedByApplications(command: String)
 
     /// Whether another node, or this one a moment later, might serve the request.
     var isUnavailable: Bool { self == .newCluster || self == .removedNode || self == .usersUnknown }
@@ -53,6 +56,17 @@ package enum RefusalReason: Error, Equatable {
         case .usersUnknown: .notDone("UNAVAILABLE this node does not know the cluster's users yet")
         case .changesOneGroup(let object):
             ErrorReply("NOPERM only nodes may change \(object) in one group; leave SLOT out")
+        case .foreignDatabase(let name, []):
+            ErrorReply("NOPERM the application '\(name)' has no database; see 'holdfast apps set'")
+        case .foreignDatabase(let name, let own):
+            ErrorReply(
+                "NOPERM this database is not among those of the application '\(name)': "
+                    + own.map(String.init).joined(separator: ",")
+            )
+        case .sharedByApplications(let command):
+            ErrorReply(
+                "NOPERM '\(command)' concerns all applications; only an operator may send it"
+            )
         }
     }
 }

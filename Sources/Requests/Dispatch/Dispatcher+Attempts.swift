@@ -110,7 +110,8 @@ extension Dispatcher {
             return retry(step, of: request)
         }
         step.place = .forwarded(leader)
-        let frame = step.operation.forwarded(for: request.frame)
+        var frame = step.operation.forwarded(for: request.frame)
+        if request.scope == .sessions { frame = state.reader.scoped(frame) }
         if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
         step.ticket?.hasWaited = hasLateWrite || node.ticks - step.tick > 1
         // On another connection it could overtake the write before it.

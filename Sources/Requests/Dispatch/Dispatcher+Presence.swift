@@ -123,7 +123,7 @@ extension Dispatcher {
         let isConfirmed =
             !presence.hasInputEnded || !step.isWrite && isPrompt && !presence.hasGivenUp
         guard isConfirmed || !step.isWrite,
-            let again = node.reader.repeating(request.frame, isConfirmed: isConfirmed)
+            let again = state.reader.repeating(request.frame, isConfirmed: isConfirmed)
         else {
             fail(step, of: request, .unavailable, .unconfirmed)
             return false

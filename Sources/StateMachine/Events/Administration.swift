@@ -34,7 +34,7 @@ extension Command {
     /// Whether the command becomes an administrative event when it carries a `Requester`.
     package var isAdministrative: Bool {
         switch self {
-        case .user, .setPolicy, .endPolicy, .raiseLevel, .sessionKeys: true
+        case .user, .setPolicy, .endPolicy, .raiseLevel, .sessionKeys, .applications: true
         default: false
         }
     }
@@ -49,7 +49,7 @@ extension StateMachine {
     /// Applies an administrative command and records an audit event for each of its effects.
     /// `UserCommand.close` has no event.
     mutating func apply(_ change: Command, by requester: Requester) -> Outcome {
-        let before = (users: users, policies: policies, level: level)
+        let before = (users: users, policies: policies, level: level, applications: applications)
         let rules = keyspace.sessionKeys.rules.map(\.rule)
         let outcome = apply(change)
         func emit(_ kind: SessionEvent.Kind, _ name: ArraySlice<UInt8>, _ reason: String = "") {
@@ -58,6 +58,16 @@ extension StateMachine {
         switch change {
         case .user(.add(let user)):
             if outcome == .ok { emit(.userAdded, user.name, user.role.name) }
+        case .user(.addTo(let application, let user)):
+            if outcome == .ok { emit(.userAdded, user.name, "\(user.role.name) of \(application)") }
+        case .user(.move(let name, let application)):
+            if users != before.users { emit(.userMoved, name, application) }
+        case .applications(let change) where applications != before.applications:
+            switch change {
+            case .add(let new): emit(.applicationAdded, ArraySlice(new.name.utf8), new.text)
+            case .set(let new): emit(.applicationChanged, ArraySlice(new.name.utf8), new.text)
+            case .remove(let name): emit(.applicationRemoved, ArraySlice(name.utf8))
+            }
         case .user(.remove(let name)):
             if outcome == .ok { emit(.userRemoved, name) }
         case .user(.change(let change)):
@@ -122,6 +132,9 @@ extension StateMachine {
     mutating func report(_ events: [SessionEvent]) {
         for var event in events {
             event.time = time
+            if event.kind == .backupTaken {
+                signals.lastBackup = time.millisecondsSince1970 / 1_000
+            }
             self.events.append(event)
         }
     }

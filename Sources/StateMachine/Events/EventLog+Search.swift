@@ -32,13 +32,15 @@ struct SubjectFilter: Equatable, Sendable {
 
 /// What a search can ask of an encoded event. The texts are valid only during that call.
 struct EventOutline {
+    let id: EventID
     let kind: SessionEvent.Kind
+    let owner: EventOwner
     let handle: SessionHandle?
     let reason: UnsafeRawBufferPointer
     fileprivate let subject: UnsafeRawBufferPointer
 
-    func isSessionEvent(of expected: ArraySlice<UInt8>) -> Bool {
-        kind.isSessionEvent && subject.count == expected.count
+    func isSessionEvent(of expected: ArraySlice<UInt8>, in application: ApplicationID) -> Bool {
+        kind.isSessionEvent && owner == EventOwner(application) && subject.count == expected.count
             && expected.withUnsafeBytes { $0.bytes.isEqual(to: subject.bytes) }
     }
 }
@@ -65,8 +67,12 @@ extension EventLog.Chunk {
             while offset < bytes.count {
                 let start = (offset: offset, after: index)
                 index += number()
-                number()  // ordinal
-                guard let kind = SessionEvent.Kind(rawValue: take(1)[0]) else { return }
+                let id = EventID(index: index, ordinal: UInt32(truncatingIfNeeded: number()))
+                let byte = take(1)[0]
+                guard let kind = SessionEvent.Kind(rawValue: byte & ~SessionEvent.hasOwner) else {
+                    return
+                }
+                let owner = EventOwner(byte: byte & SessionEvent.hasOwner == 0 ? 0 : take(1)[0])
                 number()  // time
                 var handle: SessionHandle?
                 if kind.isSessionEvent {
@@ -83,7 +89,16 @@ extension EventLog.Chunk {
                 take(number())  // actor
                 take(number())  // ip
                 if kind.isSessionEvent { take(16 * number()) }  // successor
-                if matches(.init(kind: kind, handle: handle, reason: reason, subject: subject)) {
+                if matches(
+                    .init(
+                        id: id,
+                        kind: kind,
+                        owner: owner,
+                        handle: handle,
+                        reason: reason,
+                        subject: subject
+                    )
+                ) {
                     found.append(start)
                 }
             }
@@ -100,7 +115,46 @@ extension EventLog.Chunk {
     }
 }
 
+/// The events that a reader gets.
+package enum EventSelection: Equatable, Sendable {
+    case sessions(of: ApplicationScope)
+    case allSessions
+    /// With those of administration.
+    case all
+}
+
+package struct EventBatch: Sendable {
+    package var events: [SessionEvent] = []
+    /// Where the reader continues.
+    package var last: EventID
+    /// Whether the sessions of other applications have events up to there.
+    package var isPartial = false
+}
+
 extension EventLog {
+    /// Returns up to `limit` events after `id`, or from the oldest retained event if `id` is `nil`.
+    /// Returns `nil` if some events after `id` were dropped, or if `id` is beyond the last event.
+    func batch(after id: EventID?, limit: Int, _ selection: EventSelection) -> EventBatch? {
+        var page = EventBatch(last: id ?? lastDroppedID)
+        guard lastDroppedID <= page.last, page.last <= lastID else { return nil }
+        var count = 0
+        for chunk in chunks where chunk.lastID > page.last && count < limit {
+            let found = chunk.events { event in
+                guard event.id > page.last, count < limit else { return false }
+                page.last = event.id
+                guard event.kind.isSessionEvent || selection == .all else { return false }
+                if case .sessions(let scope) = selection, !event.owner.isIn(scope) {
+                    page.isPartial = true
+                    return false
+                }
+                count += 1
+                return true
+            }
+            page.events += found.reversed()
+        }
+        return page
+    }
+
     /// The work of a search, and of changing each event of some chunks together with a tombstone.
     static func steps(changing chunks: Int) -> Int {
         (1 + chunks) * 256 * Steps.record
@@ -116,21 +170,24 @@ extension EventLog {
         return found
     }
 
-    func newest(_ limit: Int, of subject: ArraySlice<UInt8>) -> [SessionEvent] {
+    func newest(_ limit: Int, of subject: ArraySlice<UInt8>, in application: ApplicationID)
+        -> [SessionEvent]
+    {
         let hash = SubjectFilter.hash(subject)
         return newest(limit, in: chunks.indices.filter { chunks[$0].subjects.mayContain(hash) }) {
-            $0.isSessionEvent(of: subject)
+            $0.isSessionEvent(of: subject, in: application)
         }
     }
 
     /// Returns the numbers of the chunks that have an event of the subject, or an address without
     /// a subject.
-    func chunksToErase(for subject: ArraySlice<UInt8>) -> [Int] {
+    func chunksToErase(for subject: ArraySlice<UInt8>, in application: ApplicationID) -> [Int] {
         let hash = SubjectFilter.hash(subject)
         return chunks.indices.filter { number in
             chunks[number].subjects.hasAddressWithoutSubject
                 || chunks[number].subjects.mayContain(hash)
-                    && !chunks[number].find { $0.isSessionEvent(of: subject) }.isEmpty
+                    && !chunks[number].find { $0.isSessionEvent(of: subject, in: application) }
+                        .isEmpty
         }
     }
 

@@ -1,6 +1,6 @@
 // Keeps the latest `SessionEvent`s of one shard group, oldest first, in chunks of a few kilobytes.
 // The oldest are dropped by a size limit and by their age. If a reader asks for dropped events,
-// `events(after:)` returns `nil`, so that the caller can report the gap.
+// `batch(after:)` returns `nil`, so that the caller can report the gap.
 //
 // Chunks stay encoded, because a full log (`Limits.eventLogBytes`) holds about 40,000 events and
 // few are read more than once. A snapshot shares the chunks with the log (copy-on-write). An append
@@ -141,25 +141,6 @@ struct EventLog: Sendable {
         byteCount -= chunk.bytes.count
         digest &-= chunk.digest
         lastDroppedID = chunk.lastID
-    }
-
-    /// Returns up to `limit` events after `id`, or from the oldest retained event if `id` is `nil`.
-    /// Omits events that are not about a session, such as changes of users, unless
-    /// `includesAdminEvents` is set. Returns `nil` if some events after `id` were dropped, or if
-    /// `id` is greater than the id of the last event.
-    func events(after id: EventID?, limit: Int, includesAdminEvents: Bool) -> [SessionEvent]? {
-        let id = id ?? lastDroppedID
-        guard lastDroppedID <= id, id <= lastID else { return nil }
-        var events: [SessionEvent] = []
-        let start = chunks.indices.first { chunks[$0].lastID > id } ?? chunks.endIndex
-        for chunk in chunks[start...] {
-            for event in chunk.events where event.id > id {
-                guard includesAdminEvents || event.kind.isSessionEvent else { continue }
-                guard events.count < limit else { return events }
-                events.append(event)
-            }
-        }
-        return events
     }
 }
 

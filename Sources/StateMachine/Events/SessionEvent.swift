@@ -80,6 +80,13 @@ package struct SessionEvent: Equatable, Sendable {
         case sessionKeysRemoved = 46
         /// SESSION FORGET has ended `count` sessions. This event is in the group of its subject.
         case forgotten = 47
+        /// `reason` has the settings, as for `applicationChanged`.
+        case applicationAdded = 48
+        case applicationChanged = 49
+        case applicationRemoved = 50
+        /// `reason` is the user's new application.
+        case userMoved = 51
+        case backupTaken = 52
 
         // Requests that a node refused, `count` times in about a minute. The subject is the node.
         /// Wrong names or passwords.
@@ -94,6 +101,7 @@ package struct SessionEvent: Equatable, Sendable {
 
     package var id = EventID.zero
     package var kind: Kind
+    package var owner = EventOwner.default
     package var time: MachineTime
     /// Zero if the event is not about a session.
     package var handle: SessionHandle
@@ -127,6 +135,11 @@ package struct SessionEvent: Equatable, Sendable {
         self.handle = handle
         self.time = time
     }
+
+    init(_ kind: Kind, of session: SessionView, at time: MachineTime) {
+        self.init(kind, session.handle, at: time)
+        (owner, subject) = (EventOwner(session.application), session.subject)
+    }
 }
 
 extension SessionView {
@@ -143,7 +156,7 @@ extension SessionView {
 
 // An event. Numbers without a width are varints, and the four strings are length-prefixed.
 //
-//     index - previous event's index | ordinal | kind u8 | time
+//     index - previous event's index | ordinal | kind u8 | owner u8, unless it is 0 | time
 //     handle (16 bytes) for a session event, otherwise count
 //     subject | reason | actor | ip
 //     only for a session event: has successor u8 | if so, its handle
@@ -166,6 +179,9 @@ extension ByteReader {
 }
 
 extension SessionEvent {
+    /// The bit of the kind's byte that announces an owner. From level 4 on.
+    static var hasOwner: UInt8 { 0x80 }
+
     /// At least the encoded size. The numbers, handles and lengths take less than 80 bytes.
     var encodedBytesMax: Int { 96 + subject.count + reason.count + actor.count + ip.count }
 
@@ -174,7 +190,8 @@ extension SessionEvent {
     func encode(into writer: inout some FieldWriter, as id: EventID, after index: UInt64) {
         writer.writeVarint(id.index - index)
         writer.writeVarint(UInt64(id.ordinal))
-        writer.write(kind.rawValue)
+        writer.write(kind.rawValue | (owner == .default ? 0 : Self.hasOwner))
+        if owner != .default { writer.write(owner.byte) }
         writer.writeVarint(time.millisecondsSince1970)
         if kind.isSessionEvent { writer.write(handle) } else { writer.writeVarint(count) }
         writer.writeLengthPrefixed(subject)
@@ -189,7 +206,10 @@ extension SessionEvent {
         let ordinal = UInt32(exactly: try reader.readVarint())
         guard !isOverflow, let ordinal else { throw .invalid("event id out of range") }
         id = EventID(index: sum, ordinal: ordinal)
-        kind = try reader.readEnum(Kind.self)
+        let byte = try reader.readUInt8()
+        guard let kind = Kind(rawValue: byte & ~Self.hasOwner) else { throw .unknownTag(byte) }
+        self.kind = kind
+        if byte & Self.hasOwner != 0 { owner = try EventOwner(from: &reader) }
         time = try reader.readTime()
         handle = SessionHandle(high: 0, low: 0)
         if kind.isSessionEvent {

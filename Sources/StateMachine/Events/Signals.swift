@@ -1,4 +1,5 @@
-// Counts the events of places, devices and erasure. Replicated like `Counters`, from level 4 on.
+// Counts the events of places, devices and erasure, and keeps the time of the last backup.
+// Replicated like `Counters`, from level 4 on.
 
 import Bytes
 
@@ -7,14 +8,17 @@ package struct Signals: Equatable, Sendable {
     package internal(set) var twoPlaces: UInt64 = 0
     package internal(set) var newDevices: UInt64 = 0
     package internal(set) var forgotten: UInt64 = 0
+    /// In seconds since 1970; 0 without one. Only the first group has it.
+    package internal(set) var lastBackup: UInt64 = 0
 
     /// In the order of the snapshot header.
-    var words: [UInt64] { [moved, twoPlaces, newDevices, forgotten] }
+    var words: [UInt64] { [moved, twoPlaces, newDevices, forgotten, lastBackup] }
 
     package init() {}
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         (moved, twoPlaces) = try (reader.readVarint(), reader.readVarint())
         (newDevices, forgotten) = try (reader.readVarint(), reader.readVarint())
+        lastBackup = try reader.readVarint()
     }
 }

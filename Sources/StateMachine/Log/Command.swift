@@ -62,15 +62,17 @@ package enum Command: Equatable, Sendable {
     case report([SessionEvent])
     /// Applies the command, unless an earlier attempt has been applied. Requires level 3.
     indirect case forwarded(Command, ForwardID)
-    /// Applies the command, unless it could add more than so many bytes. Requires level 4.
-    indirect case limited(Command, Int)
-    /// This and the next four cases require level 4.
+    /// Applies the command, unless it could add too much. This and all further cases require
+    /// level 4.
+    indirect case limited(Command, GrowthLimit)
     indirect case bind(BindSession)
     case visit([Visit])
     indirect case forget(ForgetSubject)
     indirect case sessionKeys(SessionKeyChange)
     /// Frees the oldest marks of session keys, and the oldest events, beyond these sizes.
     indirect case trim(markBytes: Int, eventBytes: Int)
+    indirect case applications(ApplicationChange)
+    indirect case endApplication(EndApplication)
 }
 
 extension Command {
@@ -88,14 +90,15 @@ extension Command {
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
             .challenge, .prove, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
             .raiseLevel, .keepTogether,
-            .audited, .report, .sessionKeys, .trim, .visit, .forget:
+            .audited, .report, .sessionKeys, .trim, .visit, .forget, .applications, .endApplication:
             false
         }
     }
 
     /// The lowest level at which the command can be logged.
     package var level: ClusterLevel {
-        switch self {
+        guard application ?? .default == .default else { return .fourth }
+        return switch self {
         case .raiseLevel(let level): level
         case .audited(let command, by: _): command.level
         case .forwarded(let command, _): max(.third, command.level)
@@ -107,7 +110,10 @@ extension Command {
         case .setPolicy(let policy): policy.level
         case .refresh(let refresh): refresh.level
         case .user(.password), .firstUse, .handOver, .adopt, .changeSubject, .keepTogether: .third
-        case .bind, .limited, .sessionKeys, .trim, .visit, .forget: .fourth
+        case .bind, .limited, .sessionKeys, .trim, .visit, .forget, .applications, .endApplication,
+            .user(.addTo), .user(.move):
+            .fourth
+        case .report(let events) where events.contains { $0.kind == .backupTaken }: .fourth
         case .user, .report: .second
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
@@ -148,6 +154,9 @@ enum CommandTag: UInt8 {
     case bind = 26
     case visit = 27
     case forget = 28
+    /// An application's number, and one of its commands.
+    case ofApplication = 29
+    case endApplication = 30
     case call = 38
     case transaction = 39
     case script = 40
@@ -161,11 +170,15 @@ enum CommandTag: UInt8 {
     case forwarded = 69
     case keepTogether = 70
     case trim = 71
+    case applications = 72
 }
 
 extension Command {
     /// Appends this command's bytes.
     package func encode(into writer: inout ByteWriter) {
+        if let application, application != .default {
+            writer.write(.ofApplication) { $0.write(application.number) }
+        }
         switch self {
         case .create(let fields):
             writer.write(fields.level == .first ? .create : .create3) { fields.encode(into: &$0) }
@@ -200,6 +213,8 @@ extension Command {
             writer.writeLengthPrefixed(reply)
         case .keepTogether: writer.write(.keepTogether) { _ in }
         case .sessionKeys(let change): writer.write(.sessionKeys, change.encode)
+        case .applications(let change): writer.write(.applications, change.encode)
+        case .endApplication(let step): writer.write(.endApplication, step.encode)
         case .trim(let marks, let events):
             writer.write(.trim) { $0.writeCount(marks) }
             writer.writeCount(events)
@@ -217,8 +232,8 @@ extension Command {
         case .forwarded(let command, let id):
             writer.write(.forwarded, id.encode)
             command.encode(into: &writer)
-        case .limited(let command, let bytes):
-            writer.write(.limited) { $0.writeCount(bytes) }
+        case .limited(let command, let limit):
+            writer.write(.limited, limit.encode)
             command.encode(into: &writer)
         }
     }
@@ -260,17 +275,15 @@ extension Command {
             )
         case .keepTogether: self = .keepTogether
         case .sessionKeys: self = .sessionKeys(try .init(from: &reader))
+        case .ofApplication: self = try reader.readCommandOfApplication()
+        case .applications: self = .applications(try .init(from: &reader))
+        case .endApplication: self = .endApplication(try .init(from: &reader))
         case .trim:
             self = .trim(
                 markBytes: try reader.readCount(limit: .max),
                 eventBytes: try reader.readCount(limit: .max)
             )
-        case .touch:
-            self = .touch(
-                try reader.readList(limit: Limits.handlesPerTouch, bytesMin: 16) {
-                    reader throws(DecodeError) in try reader.readHandle()
-                }
-            )
+        case .touch: self = .touch(try reader.readHandles())
         case .misuse:
             self = .misuse(
                 try reader.readList(limit: Limits.misusesPerCommand, bytesMin: 18, Misuse.init)
@@ -291,6 +304,14 @@ extension Command {
         case .forwarded: self = try reader.readForwardedCommand()
         case .limited: self = try reader.readLimitedCommand()
         case nil: self = .oldCall(try OldCall(tag: byte, from: &reader))
+        }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readHandles() throws(DecodeError) -> [SessionHandle] {
+        try readList(limit: Limits.handlesPerTouch, bytesMin: 16) { reader throws(DecodeError) in
+            try reader.readHandle()
         }
     }
 }

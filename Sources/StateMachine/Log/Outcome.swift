@@ -116,6 +116,8 @@ package enum Refusal: Equatable, Sendable {
     case forgotten
     /// The command could add more than its leader has allowed.
     case noMemory
+    /// The command could take its application beyond its `Quota`.
+    case quotaReached
 }
 
 /// How a session ended.

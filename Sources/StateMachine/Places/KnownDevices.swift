@@ -1,7 +1,7 @@
 // Remembers the devices from which a subject has logged in, from cluster level 4 on. One record
 // for each subject, which expires with its last device:
 //
-//     kind 1 | subject | n | n x (digest 8 | last login | level 1 | is known 1)
+//     kind 1 | owner 1 | subject | n | n x (digest 8 | last login | level 1 | is known 1)
 //
 // A thief with the password must not gain by trying twice. So a login learns the level that its
 // device had reached before. And once a subject has used a second factor, a further device stays
@@ -47,15 +47,21 @@ struct KnownDevices {
     static let addedBytesMax = 256
     private static let secondFactor: UInt8 = 2
 
+    /// The offset of the application.
+    static let owner = 1
+
     let subject: ArraySlice<UInt8>
+    let application: ApplicationID
     /// The latest last.
     private var devices: [Device] = []
 
-    fileprivate init(subject: ArraySlice<UInt8>) { self.subject = subject }
+    fileprivate init(subject: ArraySlice<UInt8>, in application: ApplicationID) {
+        (self.subject, self.application) = (subject, application)
+    }
 
     /// Reads only the subject of a stored record.
     fileprivate static func subject(in payload: [UInt8]) -> ArraySlice<UInt8> {
-        var reader = ByteReader(payload.dropFirst())
+        var reader = ByteReader(payload.dropFirst(2))
         return (try? reader.readLengthPrefixed(limit: Limits.subjectBytes)) ?? []
     }
 
@@ -86,8 +92,9 @@ struct KnownDevices {
     }
 
     fileprivate var payload: [UInt8] {
-        var writer = ByteWriter(capacity: 4 + subject.count + 16 * devices.count)
+        var writer = ByteWriter(capacity: 5 + subject.count + 16 * devices.count)
         writer.write(RecordKind.devices.rawValue)
+        writer.write(application.flags(with: false))
         writer.writeLengthPrefixed(subject)
         writer.writeCount(devices.count)
         for device in devices {
@@ -101,6 +108,7 @@ struct KnownDevices {
 
     init(_ payload: [UInt8]) throws(DecodeError) {
         var reader = ByteReader(payload.dropFirst())
+        application = ApplicationID(flags: try reader.readUInt8())
         subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
         devices = try reader.readList(limit: Limits.devices, bytesMin: 11) {
             reader throws(DecodeError) in
@@ -119,11 +127,11 @@ struct KnownDevices {
 extension StateMachine {
     /// A stored record is always valid.
     func devices(in record: RecordID) -> KnownDevices {
-        (try? KnownDevices(records.payload(record))) ?? KnownDevices(subject: [])
+        (try? KnownDevices(records.payload(record))) ?? KnownDevices(subject: [], in: .default)
     }
 
-    func devicesRecord(of subject: ArraySlice<UInt8>) -> RecordID? {
-        let hash = hash(subject)
+    func devicesRecord(of subject: ArraySlice<UInt8>, in application: ApplicationID) -> RecordID? {
+        let hash = hash(subject, in: application)
         for entry in deviceIndex.candidates(for: hash) where entry.hash == hash {
             if KnownDevices.subject(in: records.payload(entry.record)) == subject {
                 return entry.record
@@ -152,11 +160,13 @@ extension StateMachine {
     }
 
     private mutating func logIn(_ digest: UInt64, of session: SessionView) -> LoginDevice {
-        let record = devicesRecord(of: session.subject)
-        var known = record.map { devices(in: $0) } ?? KnownDevices(subject: session.subject)
+        let record = devicesRecord(of: session.subject, in: session.application)
+        var known =
+            record.map { devices(in: $0) }
+            ?? KnownDevices(subject: session.subject, in: session.application)
         let answer = known.logIn(digest, session.assurance, at: time)
         if let record {
-            records.replace(record, with: known.payload, deadline: known.deadline)
+            replaceRecord(record, with: known.payload, deadline: known.deadline)
         } else if !records.isFull {
             insert(known)
         }
@@ -164,12 +174,14 @@ extension StateMachine {
     }
 
     mutating func insert(_ known: KnownDevices) {
-        let record = records.insert(known.payload, deadline: known.deadline)
-        deviceIndex.insert(record, hash: hash(known.subject))
+        let record = insertRecord(known.payload, deadline: known.deadline)
+        deviceIndex.insert(record, hash: hash(known.subject, in: known.application))
     }
 
     mutating func removeDevices(in record: RecordID) {
-        deviceIndex.remove(record, hash: hash(KnownDevices.subject(in: records.payload(record))))
-        records.remove(record)
+        let payload = records.payload(record)
+        let hash = hash(KnownDevices.subject(in: payload), in: ApplicationID(ofRecord: payload))
+        deviceIndex.remove(record, hash: hash)
+        removeRecord(record)
     }
 }

@@ -19,12 +19,18 @@ extension StateMachine {
     private static let livenessRecordsMax = 2_048
 
     /// Returns the results for as many of the first handles as fit in a turn; at least for one.
-    /// `now` is the leader's clock.
-    package func liveness(of handles: [SessionHandle], now: MachineTime) -> [Liveness] {
+    /// `now` is the leader's clock. The sessions of other applications count as ended, unless
+    /// `application` is `nil`.
+    package func liveness(
+        of handles: [SessionHandle],
+        in application: ApplicationID? = .default,
+        now: MachineTime
+    ) -> [Liveness] {
         var found: [Liveness] = []
         var visited = 0
         for handle in handles where visited < Self.livenessRecordsMax {
             let session = lastRecord(of: handle, visited: &visited).flatMap { liveView($0) }
+                .flatMap { $0.application == application ?? $0.application ? $0 : nil }
             found.append(session?.liveness(at: max(now, time)) ?? .ended)
         }
         return found

@@ -65,7 +65,7 @@ extension StateMachine {
         if link.predecessor == nil, guardedUntil > time {
             // A late duplicate of the login must not bring its id back, so the handle stays taken.
             let payload = SessionLayout.placeholder(for: tombstone)
-            records.replace(record, with: payload, deadline: guardedUntil)
+            replaceRecord(record, with: payload, deadline: guardedUntil)
         } else {
             removeTombstone(record)
         }

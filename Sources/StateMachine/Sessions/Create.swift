@@ -40,6 +40,7 @@ package struct CreateSession: Equatable, Sendable {
     package var place: [UInt8]?
     /// A digest of the device's id and the subject.
     package var deviceID: UInt64?
+    package var application = ApplicationID.default
 
     package init(
         handle: SessionHandle,
@@ -166,7 +167,7 @@ extension StateMachine {
             return .refused(.refreshTokenRequired)
         }
         guard !records.isFull else { return .refused(.recordLimitReached) }
-        let subjectHash = hash(create.subject)
+        let subjectHash = hash(create.subject, in: create.application)
         guard let evicted = enforceCap(for: create, under: policy, subjectHash: subjectHash) else {
             recordEvent(.limitReached, create)
             return .limitReached
@@ -178,7 +179,7 @@ extension StateMachine {
             sequence: nextSequence,
             agent: retainAgent(create.agent)
         )
-        let record = records.insert(view.payload, deadline: view.timer)
+        let record = insertRecord(view.payload, deadline: view.timer)
         sessions.insert(record, hash: handleHash)
         subjects.append(record, subject: create.subject, hash: subjectHash, in: records)
         nextSequence += 1
@@ -192,7 +193,9 @@ extension StateMachine {
     /// request, or by another session.
     private func outcomeForExistingHandle(_ create: CreateSession, _ record: RecordID) -> Outcome {
         let payload = records.payload(record)
-        guard create.seed != nil || SessionLayout.digest(of: payload) == create.digest else {
+        guard create.seed != nil || SessionLayout.digest(of: payload) == create.digest,
+            ApplicationID(ofRecord: payload) == create.application
+        else {
             return .handleTaken
         }
         guard records.kind(record) == .session else {
@@ -226,7 +229,7 @@ extension StateMachine {
 
     private mutating func recordEvent(_ kind: SessionEvent.Kind, _ create: CreateSession) {
         var event = SessionEvent(kind, create.handle, at: time)
-        event.subject = create.subject
+        (event.owner, event.subject) = (EventOwner(create.application), create.subject)
         event.ip = create.ip
         events.append(event)
     }

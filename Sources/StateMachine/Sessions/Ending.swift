@@ -24,7 +24,12 @@ extension StateMachine {
         let payload = records.payload(record)
         let view = SessionView(payload: payload)
         let subject = view.subject
-        subjects.remove(record, subject: subject, hash: hash(subject), in: records)
+        subjects.remove(
+            record,
+            subject: subject,
+            hash: hash(subject, in: view.application),
+            in: records
+        )
         agents.release(of: view, in: &keyspace)
         tombstones += 1
         let endedAt: MachineTime
@@ -43,7 +48,7 @@ extension StateMachine {
         report(ending, of: view, at: endedAt)
         guard deadline > time else { return removeTombstone(record) }
         let tombstone = SessionLayout.tombstone(of: payload, ending, at: endedAt)
-        records.replace(record, with: tombstone, deadline: deadline)
+        replaceRecord(record, with: tombstone, deadline: deadline)
         switch ending {
         case .rotated, .handedOver: if level >= .third { scheduleErasure(in: record) }
         case .expired, .revoked: break
@@ -53,7 +58,7 @@ extension StateMachine {
     mutating func removeTombstone(_ record: RecordID) {
         let handle = SessionLayout.handle(of: records.payload(record))
         sessions.remove(record, hash: hash(handle))
-        records.remove(record)
+        removeRecord(record)
         tombstones -= 1
     }
 
@@ -79,8 +84,7 @@ extension StateMachine {
             case .revoked, .handedOver: .revoked
             case .rotated: .rotated
             }
-        var event = SessionEvent(kind, session.handle, at: endedAt)
-        event.subject = session.subject
+        var event = SessionEvent(kind, of: session, at: endedAt)
         switch ending {
         case .expired:
             let isAbsolute = session.deadline == session.expiresAt

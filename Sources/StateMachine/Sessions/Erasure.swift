@@ -19,7 +19,7 @@ extension SessionView {
 extension StateMachine {
     /// Stores a changed session.
     mutating func store(_ session: SessionView, in record: RecordID) {
-        records.replace(record, with: session.payload, deadline: session.timer)
+        replaceRecord(record, with: session.payload, deadline: session.timer)
     }
 
     /// Returns when a record expires; `nil` for a value that does not.
@@ -46,7 +46,7 @@ extension StateMachine {
             erasesAt = deadline
         }
         tail.deadline = erasesAt < deadline ? deadline : nil
-        records.replace(
+        replaceRecord(
             record,
             with: tombstone.payload(with: link, tail),
             deadline: min(erasesAt, deadline)

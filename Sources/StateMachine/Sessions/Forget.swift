@@ -9,6 +9,7 @@ import Keyspace
 package struct ForgetSubject: Equatable, Sendable {
     package var subject: ArraySlice<UInt8>
     var actor: ArraySlice<UInt8>
+    package var application = ApplicationID.default
 
     fileprivate static let note = RevocationNote(reason: ArraySlice("forgotten".utf8))
 
@@ -29,17 +30,20 @@ package struct ForgetSubject: Equatable, Sendable {
 
 extension StateMachine {
     mutating func apply(_ forget: ForgetSubject) -> Outcome {
-        let live = liveSessions(of: forget.subject, hash: hash(forget.subject))
+        let (application, owner) = (forget.application, EventOwner(forget.application))
+        let live = liveSessions(of: forget.subject, hash: hash(forget.subject, in: application))
         for record in live {
             revoke(record, ForgetSubject.note, at: time)
             anonymize(tombstone: record)
         }
-        if let record = devicesRecord(of: forget.subject) { removeDevices(in: record) }
-        let chunks = events.chunksToErase(for: forget.subject)
+        if let record = devicesRecord(of: forget.subject, in: application) {
+            removeDevices(in: record)
+        }
+        let chunks = events.chunksToErase(for: forget.subject, in: application)
         records.steps &+= EventLog.steps(changing: chunks.count)
         var handles: [SessionHandle] = []
         events.change(chunks) { event in
-            guard event.kind.isSessionEvent else { return }
+            guard event.kind.isSessionEvent, event.owner == owner else { return }
             // An event that has lost its subject may be this subject's.
             if event.subject.isEmpty { event.ip = [] }
             guard event.subject == forget.subject else { return }
@@ -50,13 +54,15 @@ extension StateMachine {
             }
         }
         for handle in handles {
-            if let record = storedRecord(handle, hash: hash(handle)) {
+            if let record = storedRecord(handle, hash: hash(handle)),
+                ApplicationID(ofRecord: records.payload(record)) == application
+            {
                 anonymize(tombstone: record)
             }
         }
         let requester = Requester(user: forget.actor, address: [])
         var event = SessionEvent(.forgotten, of: forget.subject, by: requester)
-        event.count = UInt64(live.count)
+        (event.owner, event.count) = (owner, UInt64(live.count))
         report([event])
         signals.forgotten &+= 1
         return .revoked(live.count)
@@ -67,12 +73,12 @@ extension StateMachine {
         let tombstone = TombstoneView(payload: records.payload(record))
         guard tombstone.payload.first == RecordKind.tombstone.rawValue else { return }
         var writer = ByteWriter(capacity: tombstone.payload.count)
-        writer.write(tombstone.payload[..<SessionLayout.isReported])
-        writer.write(true)
+        writer.write(tombstone.payload[..<SessionLayout.tombstoneOwner])
+        writer.write(tombstone.application.flags(with: true))
         writer.write(tombstone.note == ForgetSubject.note ? tombstone.note : RevocationNote())
         writer.write(tombstone.payload[tombstone.endingStart...])
         guard writer.bytes != tombstone.payload else { return }
-        records.replace(record, with: writer.bytes, deadline: records.deadline(record))
+        replaceRecord(record, with: writer.bytes, deadline: records.deadline(record))
     }
 }
 

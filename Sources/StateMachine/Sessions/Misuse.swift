@@ -89,14 +89,14 @@ extension StateMachine {
         else { return }
         let tombstone = TombstoneView(payload: records.payload(record))
         guard !tombstone.isReported, !tombstone.isInGrace(at: time) else { return }
-        records.replace(
+        replaceRecord(
             record,
             with: SessionLayout.reported(tombstone),
             deadline: records.deadline(record)
         )
         var event = SessionEvent(.usedAfterEnd, misuse.handle, at: time)
         event.reason = Array(tombstone.end.name.utf8)[...]
-        event.ip = misuse.ip
+        (event.owner, event.ip) = (EventOwner(tombstone.application), misuse.ip)
         let live = tombstone.link == nil ? nil : liveSession(of: misuse.handle)
         if let live { event.subject = SessionView(payload: records.payload(live)).subject }
         if live == nil, level >= .fourth { event.subject = events.subject(of: tombstone) }

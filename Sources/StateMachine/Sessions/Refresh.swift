@@ -306,8 +306,8 @@ extension StateMachine {
         _ reason: some Sequence<UInt8>,
         _ ip: ArraySlice<UInt8>
     ) {
-        var event = SessionEvent(kind, session.handle, at: time)
-        (event.subject, event.reason, event.ip) = (session.subject, ArraySlice(reason), ip)
+        var event = SessionEvent(kind, of: session, at: time)
+        (event.reason, event.ip) = (ArraySlice(reason), ip)
         events.append(event)
     }
 

@@ -71,9 +71,7 @@ extension StateMachine {
         store(view, in: record)
         if renew.lifetime != nil { extendPredecessors(of: view) }
         if view.hasMovedDeadline(from: old) {
-            var event = SessionEvent(.renewed, view.handle, at: time)
-            event.subject = view.subject
-            events.append(event)
+            events.append(SessionEvent(.renewed, of: view, at: time))
         }
         return .renewed(view.info)
     }

@@ -30,6 +30,7 @@ package struct RevokeSession: Equatable, Sendable {
     /// If set, ends the session only if it is this subject's.
     package var subject: ArraySlice<UInt8>?
     package var note: RevocationNote
+    package var application = ApplicationID.default
 
     package init(
         handle: SessionHandle,
@@ -70,6 +71,7 @@ package struct RevokeSubject: Equatable, Sendable {
     package var subject: ArraySlice<UInt8>
     package var except: SessionHandle?
     package var note: RevocationNote
+    package var application = ApplicationID.default
 
     package init(
         subject: ArraySlice<UInt8>,
@@ -110,11 +112,10 @@ extension StateMachine {
         }
         // A logout with a rotated id ends the current session.
         guard let record = liveSession(of: revoke.handle) else { return .revoked(0) }
-        if let subject = revoke.subject,
-            subject != SessionView(payload: records.payload(record)).subject
-        {
-            return .revoked(0)
-        }
+        let session = SessionView(payload: records.payload(record))
+        guard session.application == revoke.application,
+            revoke.subject.map({ $0 == session.subject }) != false
+        else { return .revoked(0) }
         self.revoke(record, revoke.note, at: time)
         return .revoked(1)
     }
@@ -123,7 +124,10 @@ extension StateMachine {
         guard isStorable(revoke.note) else { return .refused(.tooLarge) }
         let exempt = revoke.except.flatMap { liveSession(of: $0) }
         var revoked = 0
-        for record in liveSessions(of: revoke.subject, hash: hash(revoke.subject)) {
+        for record in liveSessions(
+            of: revoke.subject,
+            hash: hash(revoke.subject, in: revoke.application)
+        ) {
             guard record != exempt else { continue }
             self.revoke(record, revoke.note, at: time)
             revoked += 1

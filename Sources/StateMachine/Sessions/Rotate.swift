@@ -186,9 +186,14 @@ extension StateMachine {
         if rotate.isLogin { view = view.afterStepUp(of: old, from: rotate.client?.ip) }
         view = retainingAgent(of: view)
         end(record, .rotated(link))
-        let new = records.insert(view.payload, deadline: view.timer)
+        let new = insertRecord(view.payload, deadline: view.timer)
         sessions.insert(new, hash: successorHash)
-        subjects.append(new, subject: view.subject, hash: hash(view.subject), in: records)
+        subjects.append(
+            new,
+            subject: view.subject,
+            hash: hash(view.subject, in: view.application),
+            in: records
+        )
         if rotate.assurance != nil { raiseDevice(of: view) }
         nextSequence += 1
         counters.rotated &+= 1

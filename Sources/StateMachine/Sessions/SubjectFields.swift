@@ -9,6 +9,7 @@ package struct ChangeSubject: Equatable, Sendable {
     package var request: RequestID?
     package var fields: [SessionField] = []
     package var removedNames: [ArraySlice<UInt8>] = []
+    package var application = ApplicationID.default
 
     package init(subject: ArraySlice<UInt8>) { self.subject = subject }
 
@@ -31,7 +32,10 @@ extension StateMachine {
     /// Returns the number of the subject's sessions. If one of them remembers the request, it has
     /// run: a retry must neither undo a later change nor reach a later login.
     mutating func apply(_ request: ChangeSubject) -> Outcome {
-        let live = liveSessions(of: request.subject, hash: hash(request.subject))
+        let live = liveSessions(
+            of: request.subject,
+            hash: hash(request.subject, in: request.application)
+        )
         let removed = Set(request.removedNames)
         var changed: [(RecordID, SessionView)] = []
         var work = 0

@@ -101,6 +101,7 @@ package struct SnapshotDecoder: Sendable {
         guard machine.keyspace.areMembersOwned else {
             throw .invalid("members do not match their keys")
         }
+        machine.keyspace.restoreMemoryCounts()
         guard machine.events.isFullyRestored else { throw .invalid("events are missing") }
         guard machine.digest == digest else { throw .invalid("state digest mismatch") }
         return machine
@@ -189,6 +190,7 @@ package struct SnapshotDecoder: Sendable {
         }
         if clusterLevel >= .fourth {
             machine.signals = try Signals(from: &body)
+            machine.applications = try ApplicationTable(from: &body)
             try machine.keyspace.sessionKeys.restoreHeader(from: &body)
         }
         try body.expectEnd()
@@ -307,10 +309,11 @@ extension StateMachine {
         case .devices:
             let known = try KnownDevices(payload)
             guard level >= .fourth, known.deadline == deadline,
-                devicesRecord(of: known.subject) == nil
+                devicesRecord(of: known.subject, in: known.application) == nil
             else { throw .invalid("malformed devices") }
             records.restore((payload, deadline))
-            deviceIndex.insert(record, hash: hash(known.subject))
+            sessionUsage.count(payload, sign: 1)
+            deviceIndex.insert(record, hash: hash(known.subject, in: known.application))
             return nil
         case .session:
             guard SessionLayout.isWellFormedSession(payload) else {
@@ -342,7 +345,11 @@ extension StateMachine {
         let handle = SessionLayout.handle(of: payload)
         let hash = hash(handle)
         guard storedRecord(handle, hash: hash) == nil else { throw .invalid("duplicate handle") }
+        guard level >= .fourth || ApplicationID(ofRecord: payload) == .default else {
+            throw .invalid("an application below its level")
+        }
         records.restore((payload, deadline))
+        sessionUsage.count(payload, sign: 1)
         sessions.insert(record, hash: hash)
     }
 
@@ -352,7 +359,8 @@ extension StateMachine {
 
     /// Adds a session to its subject's list. Must be called in order of sequence number.
     mutating func restoreSubject(of record: RecordID) {
-        let subject = SessionView(payload: records.payload(record)).subject
-        subjects.append(record, subject: subject, hash: hash(subject), in: records)
+        let session = SessionView(payload: records.payload(record))
+        let hash = hash(session.subject, in: session.application)
+        subjects.append(record, subject: session.subject, hash: hash, in: records)
     }
 }

@@ -71,7 +71,10 @@ package struct SnapshotEncoder: Sendable {
             body.write(machine.isTogether)
             for word in machine.keyspace.words { body.writeVarint(word) }
         }
-        if machine.level >= .fourth { for word in machine.signals.words { body.writeVarint(word) } }
+        if machine.level >= .fourth {
+            for word in machine.signals.words { body.writeVarint(word) }
+            machine.applications.encode(into: &body)
+        }
         machine.keyspace.sessionKeys.encodeHeader(into: &body)
         stage = .records
     }

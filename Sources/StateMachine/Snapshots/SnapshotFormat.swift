@@ -35,6 +35,7 @@
 //     database 0 is together, u8       from level 3 on
 //     state of the databases           from level 3 on: `Keyspace.words`
 //     more counters                    from level 4 on: `Signals.words`
+//     applications                     from level 4 on: `ApplicationTable`
 //     rules of session keys            from level 4 on, if the group has ever had any
 //
 // The hash tables and the subject index are not stored: they are rebuilt from the records.

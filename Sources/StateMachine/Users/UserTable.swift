@@ -2,6 +2,7 @@
 // nodes check passwords and rights.
 
 import Bytes
+import HoldfastWire
 import Keyspace
 
 /// The rights of a user.
@@ -14,6 +15,9 @@ package enum UserRole: UInt8, CaseIterable, Sendable {
     case monitor = 3
     /// Has all rights.
     case operation = 4
+
+    /// Whether the role is for the whole cluster, and not for one application.
+    package var spansCluster: Bool { self == .monitor || self == .operation }
 
     /// The role's name in requests, replies and events. Replicas store it, so it never changes.
     package var name: String {
@@ -30,6 +34,7 @@ package struct User: Equatable, Sendable {
     package var name: ArraySlice<UInt8>
     package var role: UserRole
     package var isEnabled = true
+    package var application = ApplicationID.default
     /// The hash against which a password is checked.
     package var verifier: ArraySlice<UInt8>
     /// The hash of the previous password, while that is still valid.
@@ -75,6 +80,9 @@ package enum UserCommand: Equatable, Sendable {
     case close
     /// Requires cluster level 3.
     case password(of: ArraySlice<UInt8>, PasswordStep)
+    /// This and the next case require cluster level 4.
+    case addTo(application: String, User)
+    case move(ArraySlice<UInt8>, to: String)
 }
 
 struct UserTable: Equatable, Sendable {
@@ -89,14 +97,41 @@ struct UserTable: Equatable, Sendable {
 
     /// Applies a change. Returns `notStored` if the user to add exists, or the user to change or
     /// remove does not.
-    mutating func apply(_ command: UserCommand) -> Outcome {
-        switch command {
-        case .add(let user): add(user)
-        case .change(let change): self.change(change)
-        case .remove(let name): remove(name)
-        case .close: close()
-        case .password(let name, let step): changePassword(of: name, step)
+    mutating func apply(_ command: UserCommand, _ applications: ApplicationTable) -> Outcome {
+        do throws(ErrorReply) {
+            switch command {
+            case .add(let user): return add(user)
+            case .addTo(let application, var user):
+                user.application = try applications.require(application)
+                try Self.check(user.role, in: user.application)
+                return add(user)
+            case .move(let name, let application):
+                return try move(name, to: try applications.require(application))
+            case .change(let change): return try self.change(change)
+            case .remove(let name): return remove(name)
+            case .close: return close()
+            case .password(let name, let step): return changePassword(of: name, step)
+            }
+        } catch {
+            return .reply(RESPValue(error))
         }
+    }
+
+    private static func check(_ role: UserRole, in application: ApplicationID) throws(ErrorReply) {
+        guard role.spansCluster, application != .default else { return }
+        throw ErrorReply(
+            "ERR the role '\(role.name)' is for the whole cluster; a user of an application has "
+                + "the role 'app' or 'check'"
+        )
+    }
+
+    private mutating func move(_ name: ArraySlice<UInt8>, to application: ApplicationID)
+        throws(ErrorReply) -> Outcome
+    {
+        guard let index = index(of: name) else { return .notStored }
+        try Self.check(all[index].role, in: application)
+        all[index].application = application
+        return .ok
     }
 
     private mutating func add(_ user: User) -> Outcome {
@@ -111,9 +146,12 @@ struct UserTable: Equatable, Sendable {
         return .ok
     }
 
-    private mutating func change(_ change: ChangeUser) -> Outcome {
+    private mutating func change(_ change: ChangeUser) throws(ErrorReply) -> Outcome {
         guard let index = index(of: change.name) else { return .notStored }
-        if let role = change.role { all[index].role = role }
+        if let role = change.role {
+            try Self.check(role, in: all[index].application)
+            all[index].role = role
+        }
         if let isEnabled = change.isEnabled { all[index].isEnabled = isEnabled }
         if let verifier = change.verifier {
             (all[index].verifier, all[index].oldVerifier) = (Array(verifier)[...], nil)
@@ -159,6 +197,7 @@ struct UserTable: Equatable, Sendable {
 //     isClosed u8 | number of users, varint | name | role u8 | verifier | flags u8 | ...
 //
 // Flag 1: the user is enabled. Flag 2, from cluster level 3 on: the old verifier follows.
+// Flag 4, from level 4 on: the application's number follows.
 //
 // A `UserCommand`, in the log, by its first byte:
 //
@@ -169,6 +208,8 @@ struct UserTable: Equatable, Sendable {
 //     5 add a password     name | verifier
 //     6 discard the old    name
 //     7 discard the new    name
+//     8 add to an application   its name | name | role u8 | verifier
+//     9 move                    name | the application's name
 
 extension UserTable {
     func encode(into writer: inout ByteWriter) {
@@ -177,8 +218,9 @@ extension UserTable {
         for user in all {
             user.encode(into: &writer)
             let flags: UInt8 = (user.isEnabled ? 1 : 0) | (user.oldVerifier == nil ? 0 : 2)
-            writer.write(flags)
+            writer.write(flags | (user.application == .default ? 0 : 4))
             if let old = user.oldVerifier { writer.writeLengthPrefixed(old) }
+            if user.application != .default { writer.write(user.application.number) }
         }
     }
 
@@ -188,9 +230,12 @@ extension UserTable {
         for _ in 0..<count {
             var user = try User(from: &reader)
             let flags = try reader.readUInt8()
-            guard flags <= (level < .third ? 1 : 3) else { throw .unknownTag(flags) }
+            guard flags <= (level < .third ? 1 : level < .fourth ? 3 : 7) else {
+                throw .unknownTag(flags)
+            }
             user.isEnabled = flags & 1 != 0
             if flags & 2 != 0 { user.oldVerifier = Array(try reader.readVerifier())[...] }
+            if flags & 4 != 0 { user.application = try ApplicationID(from: &reader) }
             if let last = all.last, !last.name.lexicographicallyPrecedes(user.name) {
                 throw .invalid("users out of order")
             }
@@ -222,6 +267,14 @@ extension UserCommand {
             writer.write(3 as UInt8)
             writer.writeLengthPrefixed(name)
         case .close: writer.write(4 as UInt8)
+        case .addTo(let application, let user):
+            writer.write(8 as UInt8)
+            writer.writeLengthPrefixed(ArraySlice(application.utf8))
+            user.encode(into: &writer)
+        case .move(let name, let application):
+            writer.write(9 as UInt8)
+            writer.writeLengthPrefixed(name)
+            writer.writeLengthPrefixed(ArraySlice(application.utf8))
         case .password(let name, .add(let verifier)):
             writer.write(5 as UInt8)
             writer.writeLengthPrefixed(name)
@@ -242,6 +295,8 @@ extension UserCommand {
         case 5: self = .password(of: try reader.readUserName(), .add(try reader.readVerifier()))
         case 6: self = .password(of: try reader.readUserName(), .discardOld)
         case 7: self = .password(of: try reader.readUserName(), .discardNew)
+        case 8: self = try .addTo(application: reader.readApplicationName(), User(from: &reader))
+        case 9: self = try .move(reader.readUserName(), to: reader.readApplicationName())
         default: throw .unknownTag(kind)
         }
     }

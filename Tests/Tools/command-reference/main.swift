@@ -77,8 +77,8 @@ print(
     - A key may be readable for up to `timing.tick` after its deadline. A time to live that would
       overflow is accepted, and never ends.
     - The leader checks the options of a command on keys, before it looks the key up.
-    - `CLIENT INFO` has only `id`, `addr`, `name`, `db`, `user` and `resp`. `COMMAND INFO` has no
-      ACL categories or key specifications.
+    - `CLIENT INFO` lacks some fields, such as `fd` and `lib-name`, and adds `app`. `COMMAND INFO`
+      has no ACL categories or key specifications.
     - Nothing is evicted. If memory or disk space is short, writes that may need more get `OOM`.
     - Sessions are not keys: `SCAN`, `DBSIZE` and `DEL` do not see them. The
       [guide](../guides/sessions.md) explains the options and replies of `SESSION`.

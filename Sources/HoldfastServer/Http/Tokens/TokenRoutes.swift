@@ -78,7 +78,7 @@ struct TokenRoutes {
     let exchange: HttpExchange
     let start = MonotonicClock.now()
 
-    func run(at node: ObservedNode, _ gateway: Gateway) {
+    func run(at node: ObservedNode, _ gateway: Gateway, as proxy: HttpSender) {
         do {
             let request = try route.read(exchange.request, gateway)
             let token = request.token
@@ -90,9 +90,9 @@ struct TokenRoutes {
                 NetworkAddress.init
             )
             let sender = WastedRequests.Sender(session: handle, address: address, route: route)
-            call(.words("HOLDFAST", "GENUINE") + [token], at: node) { result in
+            call(.words("HOLDFAST", "GENUINE") + [token], at: node, as: proxy) { result in
                 switch result {
-                case .integer(1): write(request, for: sender, at: node)
+                case .integer(1): write(request, for: sender, at: node, as: proxy)
                 case .integer(0): answer(request.reply(to: .unknownSession))
                 default: answer(.later(result))
                 }
@@ -105,7 +105,8 @@ struct TokenRoutes {
     private func write(
         _ request: any TokenRequest,
         for sender: WastedRequests.Sender,
-        at node: ObservedNode
+        at node: ObservedNode,
+        as proxy: HttpSender
     ) {
         guard exchange.server.wastedRequests.withLockedValue({ $0.allows(sender) }) else {
             // Chromium ends its session after a 429.
@@ -113,7 +114,7 @@ struct TokenRoutes {
             return answer(.later("this session has had too many refusals", status))
         }
         // One read barrier can release hundreds of requests, and each checks a signature.
-        call(request.command, at: node, inOwnTurn: true) { result in
+        call(request.command, at: node, as: proxy, inOwnTurn: true) { result in
             let reply = request.reply(to: result)
             if reply.status == .ok ? route == .revoke : reply.status != .serviceUnavailable {
                 exchange.server.wastedRequests.withLockedValue { $0.count(sender) }
@@ -125,14 +126,20 @@ struct TokenRoutes {
     private func call(
         _ command: [[UInt8]],
         at node: ObservedNode,
+        as proxy: HttpSender,
         inOwnTurn: Bool = false,
         done: @escaping @Sendable (RESPValue) -> Void
     ) {
         let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
         let left = (exchange.request.wait ?? Self.defaultWait) - elapsed
         guard left > 0 else { return answer(.later("no reply in time")) }
-        node.client.call(command, within: .milliseconds(left), for: exchange, inOwnTurn: inOwnTurn)
-        {
+        node.client.call(
+            command,
+            within: .milliseconds(left),
+            for: exchange,
+            as: proxy,
+            inOwnTurn: inOwnTurn
+        ) {
             switch $0 {
             case .success(let result): done(result)
             case .failure(let error): answer(.later("\(error)"))

@@ -16,7 +16,8 @@
 //     98  issuedAt         8      when this id was issued: at login, or at the last rotation
 //    106  rotations        2      number of old ids that are linked
 //    108  flags            1      the parts of the `SessionTail`
-//    109  isAgentShared    1      whether `agent` is an `AgentReference` instead of the text
+//    109  owner            1      the `ApplicationID`, above one bit: whether `agent` is an
+//                                 `AgentReference` instead of the text
 //    110  loggedInAt       8      the last login
 //    118  subject | ip | agent | device | methods | policy | number of fields | name | value | ...
 //         | number of remembered requests | id | answer | ... | lock | binding | predecessor
@@ -26,7 +27,8 @@
 //
 //      1  how it ended     1      `SessionEnd`
 //     50  endedAt          8
-//     58  isReported       1      whether a use after the end has caused an event
+//     58  tombstoneOwner   1      the `ApplicationID`, above one bit: whether a use after the end
+//                                 has caused an event
 //     59  reason | actor, and after a rotation the `SuccessorLink`:
 //         own sequence 8 | successor's handle 16 | successor's sequence 8 | graceEndsAt 8
 //         | assurance level 1 | loggedInAt 8 | predecessor | successor's sealed secret
@@ -56,14 +58,14 @@ enum SessionLayout {
     static let issuedAt = 98
     static let rotations = 106
     static let flags = 108
-    static let isAgentShared = 109
+    static let owner = 109
     static let loggedInAt = 110
     static let strings = 118
 
     // Byte offsets in a tombstone.
     static let end = 1
     static let endedAt = 50
-    static let isReported = 58
+    static let tombstoneOwner = 58
     static let note = 59
 
     /// Encodes a new session under `policy`. `create.lifetime` must not be zero.
@@ -89,8 +91,8 @@ enum SessionLayout {
             writer.write(UInt64(1))  // version
             writer.write(sequence)
             writer.write(now.millisecondsSince1970)  // issuedAt
-            for _ in rotations..<isAgentShared { writer.write(UInt8(0)) }
-            writer.write(agent != nil)
+            for _ in rotations..<owner { writer.write(UInt8(0)) }
+            writer.write(create.application.flags(with: agent != nil))
             writer.write(now.millisecondsSince1970)  // loggedInAt
             writer.writeLengthPrefixed(create.subject)
             writer.writeLengthPrefixed(create.ip)
@@ -172,7 +174,7 @@ enum SessionLayout {
         writer.write(now.millisecondsSince1970)  // issuedAt
         writer.write(UInt16(min(session.rotations + (isRotation ? 1 : 0), Limits.rotations)))
         writer.write(UInt8(0))  // flags
-        writer.write(client == nil ? old[isAgentShared] : 0)
+        writer.write(client == nil ? old[owner] : session.application.flags(with: false))
         writer.write(login.at.millisecondsSince1970)
         writer.writeLengthPrefixed(session.subject)
         writer.write(client ?? ClientInfo(ip: session.ip, agent: session.storedAgent))
@@ -208,7 +210,7 @@ enum SessionLayout {
         writer.write(end.rawValue)
         writer.write(session[handle..<createdAt])
         writer.write(endedAt.millisecondsSince1970)
-        writer.write(false)  // isReported
+        writer.write(view.application.flags(with: false))
         writer.writeLengthPrefixed(note.reason)
         writer.writeLengthPrefixed(note.actor)
         if let link { write(link, to: &writer) }
@@ -232,7 +234,7 @@ enum SessionLayout {
     /// Returns the tombstone's payload with the `isReported` flag set.
     static func reported(_ tombstone: TombstoneView) -> [UInt8] {
         var payload = tombstone.payload
-        payload[isReported] = 1
+        payload[tombstoneOwner] |= 1
         return payload
     }
 
@@ -328,7 +330,7 @@ enum SessionLayout {
             let canBeReference = view.storedAgent.count == AgentReference.byteCount
             // Reject counters that no valid record reaches, so that incrementing cannot overflow.
             return 1...UInt64.max / 2 ~= view.version && view.rotations <= Limits.rotations
-                && payload[isAgentShared] <= (canBeReference ? 1 : 0)
+                && payload[owner] & 1 <= (canBeReference ? 1 : 0)
         } catch {
             return false
         }
@@ -336,9 +338,9 @@ enum SessionLayout {
 
     /// Whether untrusted bytes are a valid tombstone.
     static func isWellFormedTombstone(_ payload: [UInt8]) -> Bool {
-        guard payload.count > note, let end = SessionEnd(rawValue: payload[end]),
-            payload[isReported] <= 1
-        else { return false }
+        guard payload.count > note, let end = SessionEnd(rawValue: payload[end]) else {
+            return false
+        }
         var reader = ByteReader(payload[note...])
         do throws(DecodeError) {
             try reader.skipLengthPrefixed(2)  // reason, actor

@@ -15,6 +15,7 @@ package struct SessionView: Equatable, Sendable {
     /// At least the length of all its strings and fields, except a shared user agent.
     package var textBytesMax: Int { payload.count - SessionLayout.strings }
     package var handle: SessionHandle { SessionLayout.handle(of: payload) }
+    package var application: ApplicationID { ApplicationID(flags: payload[SessionLayout.owner]) }
     /// The authenticator assurance level (NIST 800-63B) of the last login.
     package var assurance: UInt8 { payload[SessionLayout.assurance] }
     /// The time of the last authentication, at creation or during a rotation.
@@ -227,7 +228,8 @@ package struct TombstoneView: Equatable, Sendable {
         MachineTime(millisecondsSince1970: payload.word(at: SessionLayout.endedAt))
     }
     /// Whether a `usedAfterEnd` event has been recorded for this id.
-    var isReported: Bool { payload[SessionLayout.isReported] == 1 }
+    var isReported: Bool { payload[SessionLayout.tombstoneOwner] & 1 == 1 }
+    var application: ApplicationID { ApplicationID(flags: payload[SessionLayout.tombstoneOwner]) }
     /// Reason and actor of the revocation; both empty if the session expired or was rotated.
     package var note: RevocationNote {
         var reader = ByteReader(payload[SessionLayout.note...])

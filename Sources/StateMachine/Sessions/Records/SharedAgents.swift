@@ -133,7 +133,7 @@ extension RecordTable {
 extension SessionView {
     /// The reference to the agent; `nil` if the record has the text itself.
     var sharedAgent: AgentReference? {
-        guard payload[SessionLayout.isAgentShared] == 1 else { return nil }
+        guard payload[SessionLayout.owner] & 1 == 1 else { return nil }
         // More than two bytes follow the reference in every record.
         let word = payload.word(at: storedAgent.startIndex)
         return AgentReference(
@@ -146,8 +146,8 @@ extension SessionView {
     func with(agent text: ArraySlice<UInt8>, _ shared: AgentReference?) -> SessionView {
         let length = shared == nil ? text.count + 1 : AgentReference.byteCount
         var writer = ByteWriter(capacity: payload.count - storedAgent.count + length)
-        writer.write(payload[..<SessionLayout.isAgentShared])
-        writer.write(shared != nil)
+        writer.write(payload[..<SessionLayout.owner])
+        writer.write(application.flags(with: shared != nil))
         writer.write(payload[SessionLayout.loggedInAt..<ip.endIndex])
         if let shared { shared.encode(into: &writer) } else { writer.writeLengthPrefixed(text) }
         writer.write(payload[storedAgent.endIndex...])

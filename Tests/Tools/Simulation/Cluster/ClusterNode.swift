@@ -325,7 +325,7 @@ extension ClusterNode: RequestHost {
 
     func level(of group: GroupID) -> ClusterLevel { .latest }
     func hasMember(below level: ClusterLevel) -> Bool { false }
-    func subscriberCount(of channel: ArraySlice<UInt8>) -> Int { 0 }
+    func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int { 0 }
     func recordRefusedCommand(by user: [UInt8], from address: String) {}
 
     func reply(to target: ReplyTarget, with work: @escaping @Sendable () -> RESPValue) {

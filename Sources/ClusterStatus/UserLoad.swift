@@ -1,0 +1,75 @@
+// What one user has asked of a node, as `INFO users` reports it for `holdfast top`.
+
+package import ClusterConfig
+import HoldfastWire
+package import Transport
+
+package struct UserLoad: Sendable {
+    package struct Counts: Equatable, Sendable {
+        package var requests: UInt64 = 0
+        package var errors: UInt64 = 0
+        /// From arrival to reply.
+        package var microseconds: UInt64 = 0
+
+        package init() {}
+
+        package static func += (left: inout Counts, right: Counts) {
+            left.requests &+= right.requests
+            left.errors &+= right.errors
+            left.microseconds &+= right.microseconds
+        }
+
+        /// Returns all counts if the node has restarted since.
+        package func since(_ earlier: Counts) -> Counts {
+            guard requests >= earlier.requests, errors >= earlier.errors,
+                microseconds >= earlier.microseconds
+            else { return self }
+            var rest = self
+            rest.requests -= earlier.requests
+            rest.errors -= earlier.errors
+            rest.microseconds -= earlier.microseconds
+            return rest
+        }
+    }
+
+    package let user: String
+    package let application: String
+    package var counts = Counts()
+
+    package init(user: String, application: String) {
+        (self.user, self.application) = (user, application)
+    }
+
+    /// The name comes last, because it may contain commas.
+    package func line(_ number: Int) -> String {
+        "user\(number):app=\(application),requests=\(counts.requests),errors=\(counts.errors),"
+            + "usec=\(counts.microseconds),name=\(user)"
+    }
+
+    private init?(line: Substring) {
+        let parts = line.utf8.split(separator: UInt8(ascii: ","), maxSplits: 4)
+        let values = parts.map {
+            String(Substring($0.drop { $0 != UInt8(ascii: "=") }.dropFirst()))
+        }
+        guard values.count == 5, let requests = UInt64(values[1]), let errors = UInt64(values[2]),
+            let microseconds = UInt64(values[3])
+        else { return nil }
+        self.init(user: values[4], application: values[0])
+        (counts.requests, counts.errors, counts.microseconds) = (requests, errors, microseconds)
+    }
+
+    /// Returns `nil` if the node does not answer. An older release has no users to report.
+    package static func fetch(_ node: NodeConfiguration, using encryption: Encryption) async
+        -> [UserLoad]?
+    {
+        guard
+            case .bulk(let text)? = try? await NodeProbe.send(
+                node,
+                ["INFO", "users"],
+                using: encryption
+            )
+        else { return nil }
+        return String(decoding: text, as: UTF8.self).split(whereSeparator: \.isNewline)
+            .compactMap(UserLoad.init(line:))
+    }
+}

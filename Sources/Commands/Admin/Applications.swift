@@ -1,0 +1,170 @@
+// `HOLDFAST APPS`, which manages the applications of the cluster, and the two steps by which its
+// `ApplicationsPlan` asks a group.
+
+import Bytes
+import HoldfastWire
+import Keyspace
+package import StateMachine
+
+package enum ApplicationsRequest: Equatable, Sendable {
+    case list
+    case change(ApplicationChange)
+    /// Ends the sessions, and deletes the keys, of the application with this name.
+    case empty(String)
+}
+
+extension CommandTable {
+    private static let settings = "[DATABASES list] [MAXMEMORY bytes]"
+
+    static let applications: [CommandRow] = [
+        .init(
+            "HOLDFAST APPS subcommand [argument...]",
+            "Manages the applications of the cluster.",
+            .admin,
+            .cluster,
+            .report
+        ),
+        .init(
+            "HOLDFAST APPS LIST",
+            "Lists the applications and the databases, with what they store.",
+            .monitor,
+            .cluster,
+            .report,
+            { _ in { _ in .multiGroup(.applications(.list)) } }
+        ),
+        .init(
+            "HOLDFAST APPS ADD name \(settings)",
+            "Adds an application. The list has numbers, separated by commas.",
+            .admin,
+            .cluster,
+            .report,
+            RequestReader.changeApplication
+        ),
+        .init(
+            "HOLDFAST APPS SET name \(settings)",
+            "Changes an application's databases, or its limit; 0 means none.",
+            .admin,
+            .cluster,
+            .report,
+            RequestReader.changeApplication
+        ),
+        .init(
+            "HOLDFAST APPS EMPTY name",
+            "Ends the sessions of an application, and deletes its keys.",
+            .admin,
+            .cluster,
+            .report,
+            RequestReader.emptyApplication
+        ),
+        .init(
+            "HOLDFAST APPS REMOVE name",
+            "Removes an application that has no users, sessions or keys.",
+            .admin,
+            .cluster,
+            .report,
+            RequestReader.removeApplication
+        ),
+        .init(
+            "HOLDFAST APPS USAGE slot",
+            "Returns what one group stores of each application.",
+            .node,
+            .cluster,
+            .report,
+            RequestReader.usageStep
+        ),
+        .init(
+            "HOLDFAST APPS SWEEP slot number position",
+            "Ends some sessions of an application in one group.",
+            .node,
+            .cluster,
+            .report,
+            RequestReader.endStep
+        ),
+    ]
+}
+
+extension RequestReader {
+    func applicationName(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> String {
+        guard frame.withBytes(index, { Application.isName($0) }) else {
+            throw ErrorReply(
+                "ERR an application's name has 1 to \(Application.nameBytesMax) lower-case "
+                    + "letters, digits, '-' and '_', and begins with a letter or a digit"
+            )
+        }
+        return frame.string(index)
+    }
+
+    fileprivate func changeApplication(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        var settings = ApplicationSettings(name: try applicationName(frame, 3))
+        for index in stride(from: 4, to: frame.count, by: 2) {
+            guard index + 1 < frame.count else { throw .syntax }
+            if frame.equals(index, "DATABASES") {
+                settings.databases = try databases(frame, index + 1)
+            } else if frame.equals(index, "MAXMEMORY") {
+                let bytes = Int(clamping: try integer(frame, index + 1))
+                guard 0...Quota.bytesMax ~= bytes else { throw .notInteger }
+                settings.memoryBytesMax = bytes
+            } else {
+                throw .syntax
+            }
+        }
+        let change: ApplicationChange = frame.equals(2, "ADD") ? .add(settings) : .set(settings)
+        return .multiGroup(.applications(.change(change)))
+    }
+
+    private func databases(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> [UInt8] {
+        guard frame.byteCount(index) > 0 else { return [] }
+        let parts = frame.bytes(index).split(
+            separator: UInt8(ascii: ","),
+            maxSplits: Database.selectable,
+            omittingEmptySubsequences: false
+        )
+        let numbers = parts.compactMap { DecimalText.parse($0) }.compactMap(UInt8.init(exactly:))
+        guard !numbers.contains(0) else {
+            throw ErrorReply(
+                "ERR database 0 stays with the default application; choose from 1 to 15"
+            )
+        }
+        guard Set(numbers).count == parts.count, numbers.allSatisfy({ $0 < Database.selectable })
+        else {
+            throw ErrorReply("ERR databases are different numbers from 1 to 15, such as 1,2")
+        }
+        return numbers
+    }
+
+    fileprivate func emptyApplication(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .multiGroup(.applications(.empty(try applicationName(frame, 3))))
+    }
+
+    fileprivate func removeApplication(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .multiGroup(.applications(.change(.remove(try applicationName(frame, 3)))))
+    }
+
+    fileprivate func usageStep(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .keyed(slot: try slot(frame, 3), action: .usage)
+    }
+
+    fileprivate func endStep(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let position = Int(clamping: try integer(frame, 5))
+        guard let id = ApplicationID(Int(clamping: try integer(frame, 4))),
+            0...KeyspaceLimits.recordSlots ~= position
+        else { throw .notInteger }
+        return .keyed(slot: try slot(frame, 3), action: .end(id, from: position))
+    }
+}
+
+extension Action {
+    /// The reply is one string: the group's `Usage`, and its `ApplicationTable`.
+    static var usage: Action {
+        .read { machine in
+            var writer = ByteWriter(capacity: 256)
+            machine.usage.encode(into: &writer)
+            machine.applications.encode(into: &writer)
+            return .bulk(writer.bytes[...])
+        }
+    }
+
+    static func end(_ id: ApplicationID, from position: Int) -> Action {
+        .write(.endApplication(EndApplication(id, from: position))) { $0.reply }
+    }
+}

@@ -1,0 +1,202 @@
+// CLIENT, which describes, names and closes connections.
+
+import HoldfastWire
+
+package enum ClientCommand: Sendable {
+    case id
+    case name
+    case setName([UInt8])
+    case info
+    case list(ClientFilter)
+    /// `isOldForm`: the request has only an address, and its reply is no count.
+    case kill(ClientFilter, isOldForm: Bool)
+    /// ACL WHOAMI.
+    case user
+}
+
+/// Selects the connections that meet all its conditions.
+package struct ClientFilter: Sendable {
+    package enum Kind: Sendable {
+        case normal, subscriber
+        /// Redis' links between masters and replicas, which no client port has here.
+        case replication
+    }
+
+    package var ids: Set<Int64>?
+    package var kind: Kind?
+    package var user: [UInt8]?
+    package var address: String?
+    package var localAddress: String?
+    /// Only connections that are older than so many seconds.
+    package var ageMin: Int64?
+    package var skipsSender = false
+}
+
+extension CommandTable {
+    static let clients: [CommandRow] = [
+        .init(
+            "CLIENT subcommand [argument...]",
+            "Describes and names client connections.",
+            .user,
+            .connection,
+            .arguments
+        ),
+        .init(
+            "CLIENT ID",
+            "Returns the connection's id.",
+            .user,
+            .connection,
+            .arguments,
+            local: .client(.id)
+        ),
+        .init(
+            "CLIENT GETNAME",
+            "Returns the connection's name.",
+            .user,
+            .connection,
+            .arguments,
+            local: .client(.name)
+        ),
+        .init(
+            "CLIENT SETNAME name",
+            "Names the connection.",
+            .user,
+            .connection,
+            .arguments,
+            RequestReader.clientSetName
+        ),
+        .init(
+            "CLIENT SETINFO attribute value",
+            "Has no effect.",
+            .user,
+            .connection,
+            .arguments,
+            local: .reply(.ok)
+        ),
+        .init(
+            "CLIENT NO-EVICT <ON|OFF>",
+            "Has no effect.",
+            .user,
+            .connection,
+            .arguments,
+            local: .reply(.ok)
+        ),
+        .init(
+            "CLIENT NO-TOUCH <ON|OFF>",
+            "Has no effect.",
+            .user,
+            .connection,
+            .arguments,
+            local: .reply(.ok)
+        ),
+        .init(
+            "CLIENT INFO",
+            "Describes the connection.",
+            .user,
+            .connection,
+            .arguments,
+            local: .client(.info)
+        ),
+        .init(
+            "CLIENT LIST [TYPE type] [ID id...]",
+            "Describes this node's connections; to a user of an application, only that one's.",
+            .user,
+            .application,
+            .report,
+            RequestReader.listClients
+        ),
+        .init(
+            "CLIENT KILL filter...",
+            "Closes connections of this node by ID, TYPE, USER, ADDR, LADDR, MAXAGE and SKIPME. "
+                + "The role `app` reaches only those of its own user.",
+            .app,
+            .application,
+            .report,
+            RequestReader.killClients
+        ),
+    ]
+}
+
+extension RequestReader {
+    func clientSetName(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        .local(.client(.setName(try clientName(frame, 2))))
+    }
+
+    /// Reads a connection name: visible ASCII characters, up to `clientNameBytesMax`.
+    func clientName(
+        _ frame: RequestFrame,
+        _ index: Int
+    ) throws(ErrorReply) -> [UInt8] {
+        let name = frame.bytes(index)
+        guard name.allSatisfy({ (0x21...0x7e).contains($0) }) else {
+            throw ErrorReply(
+                "ERR Client names cannot contain spaces, newlines or special characters."
+            )
+        }
+        guard name.count <= RequestBounds.clientNameBytesMax else {
+            throw ErrorReply(
+                "ERR client name is longer than \(RequestBounds.clientNameBytesMax) bytes"
+            )
+        }
+        return name
+    }
+
+    func listClients(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        var filter = ClientFilter()
+        if frame.count == 4, frame.equals(2, "TYPE") {
+            filter.kind = try clientKind(frame, 3)
+        } else if frame.count > 3, frame.equals(2, "ID") {
+            let ids = (3..<frame.count).compactMap(frame.integer)
+            guard ids.count == frame.count - 3 else { throw ErrorReply("ERR Invalid client ID") }
+            filter.ids = Set(ids)
+        } else if frame.count > 2 {
+            throw .syntax
+        }
+        return .local(.client(.list(filter)))
+    }
+
+    func killClients(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        func text(_ index: Int) -> String { Self.excerpt(frame, index, ErrorReply.excerptBytesMax) }
+        guard frame.count > 3 else {
+            return .local(.client(.kill(ClientFilter(address: text(2)), isOldForm: true)))
+        }
+        var filter = ClientFilter(skipsSender: true)
+        for index in stride(from: 2, to: frame.count, by: 2) {
+            guard index + 1 < frame.count else { throw .syntax }
+            if frame.equals(index, "ID") {
+                guard let id = frame.integer(index + 1), id > 0 else {
+                    throw ErrorReply("ERR client-id should be greater than 0")
+                }
+                filter.ids = [id]
+            } else if frame.equals(index, "TYPE") {
+                filter.kind = try clientKind(frame, index + 1)
+            } else if frame.equals(index, "USER") {
+                filter.user = frame.bytes(index + 1)
+            } else if frame.equals(index, "ADDR") {
+                filter.address = text(index + 1)
+            } else if frame.equals(index, "LADDR") {
+                filter.localAddress = text(index + 1)
+            } else if frame.equals(index, "MAXAGE") {
+                filter.ageMin = try integer(frame, index + 1)
+            } else if frame.equals(index, "SKIPME") {
+                filter.skipsSender = frame.equals(index + 1, "YES")
+                guard filter.skipsSender || frame.equals(index + 1, "NO") else { throw .syntax }
+            } else {
+                throw .syntax
+            }
+        }
+        return .local(.client(.kill(filter, isOldForm: false)))
+    }
+
+    private func clientKind(_ frame: RequestFrame, _ index: Int) throws(ErrorReply)
+        -> ClientFilter.Kind
+    {
+        let word = Self.excerpt(frame, index, ErrorReply.excerptBytesMax)
+        switch word.lowercased() {
+        case "normal": return .normal
+        case "pubsub": return .subscriber
+        case "master", "replica", "slave": return .replication
+        default: throw ErrorReply("ERR Unknown client type '\(word)'")
+        }
+    }
+}

@@ -1,0 +1,185 @@
+// The plan of HOLDFAST APPS. It first asks all groups what they store. From that it answers LIST,
+// or checks a change before the first group gets it, or empties an application in each group.
+
+import Bytes
+package import HoldfastWire
+import Keyspace
+package import StateMachine
+
+package final class ApplicationsPlan: Plan {
+    private enum Step {
+        case usage(group: Int)
+        case change
+        case end(ApplicationID, group: Int)
+        case flush
+    }
+
+    private let request: ApplicationsRequest
+    private let groupCount: Int
+    private let groupsByNode: [[Int]]
+    private let write: (ApplicationChange) -> KeyedOperation
+    private var steps: [Step] = []
+    private var openCount = 0
+    private var usage: [Usage]
+    private var table = ApplicationTable()
+    private var failure: ErrorReply?
+
+    /// A limit applies to each node, so `groupsByNode` has the groups that each node holds. `write`
+    /// returns the step that stores a change.
+    package init(
+        _ request: ApplicationsRequest,
+        groupCount: Int,
+        groupsByNode: [[Int]],
+        write: @escaping (ApplicationChange) -> KeyedOperation
+    ) {
+        (self.request, self.groupCount, self.groupsByNode) = (request, groupCount, groupsByNode)
+        self.write = write
+        usage = Array(repeating: .zero, count: groupCount)
+    }
+
+    package func start() -> PlanMove {
+        .fork((0..<groupCount).map { begin(.usage(group: $0), "USAGE", at: $0, [], .usage) })
+    }
+
+    package func next(after reply: RESPValue, toStep number: Int) -> PlanMove {
+        openCount -= 1
+        switch (steps[number], reply) {
+        case (.change, _): return .reply(reply)
+        case (.usage(let group), .bulk(let bytes)): record(bytes, of: group)
+        case (.end(let id, let group), .integer(let next)):
+            if next > 0 { return .fork([end(id, in: group, from: Int(clamping: next))]) }
+        case (.flush, .ok): break
+        case (.usage, _): failure = reply.asError ?? .unexpectedReply
+        case (.end, _), (.flush, _):
+            failure = .unknown("not all groups have answered", detail: reply.asError?.cause ?? "")
+        }
+        guard openCount == 0 else { return .fork([]) }
+        if let failure { return .reply(RESPValue(failure)) }
+        guard case .usage = steps[number] else { return .reply(.ok) }
+        do { return try decide() } catch { return .reply(RESPValue(error)) }
+    }
+
+    private func record(_ bytes: ArraySlice<UInt8>, of group: Int) {
+        var reader = ByteReader(bytes)
+        do {
+            usage[group] = try Usage(from: &reader)
+            if group == 0 { table = try ApplicationTable(from: &reader) }
+        } catch {
+            failure = .unexpectedReply
+        }
+    }
+
+    private var total: Usage { usage.reduce(.zero, +) }
+
+    private func bytesOnFullestNode(of scope: ApplicationScope) -> Int {
+        let byGroup = usage.map { $0.memoryBytes(of: scope) }
+        return groupsByNode.map { $0.reduce(0) { $0 + byGroup[$1] } }.max() ?? 0
+    }
+
+    private func decide() throws(ErrorReply) -> PlanMove {
+        switch request {
+        case .list: return .reply(list)
+        case .empty(let name):
+            let id = try table.require(name)
+            let flushes = table.scope(of: id).databases.flushes(groupCount: groupCount)
+            steps += flushes.map { _ in .flush }
+            openCount += flushes.count
+            return .fork(flushes + (0..<groupCount).map { end(id, in: $0, from: 0) })
+        case .change(let change):
+            try check(change)
+            steps.append(.change)
+            return .fork([write(change)])
+        }
+    }
+
+    /// Refuses a change that would take data from an application, or fill it at once.
+    private func check(_ change: ApplicationChange) throws(ErrorReply) {
+        var changed = table
+        let (id, total) = (try changed.apply(change), total)
+        let (name, old) = (changed.name(of: id), table[id]?.databases ?? [])
+        guard let new = changed[id] else {
+            let (sessions, keys) = (total.sessions(of: id), total.keys(of: table.scope(of: id)))
+            guard sessions.count + keys.count > 0 else { return }
+            throw ErrorReply(
+                "ERR '\(name)' has \(sessions.count) sessions and \(keys.count) keys; 'holdfast "
+                    + "apps empty \(name)' deletes them"
+            )
+        }
+        for database in old where total.databases[Int(database)].count > 0 {
+            guard new.databases.contains(database) else {
+                throw ErrorReply(
+                    "ERR database \(database) has keys, which the default application would get; "
+                        + "flush it first"
+                )
+            }
+            guard database != old.first || database == new.databases.first else {
+                throw ErrorReply(
+                    "ERR the clients of '\(name)' start in database \(database), which has keys; "
+                        + "keep it first in the list"
+                )
+            }
+        }
+        let stored = bytesOnFullestNode(of: changed.scope(of: id))
+        guard new.memoryBytesMax > 0, new.memoryBytesMax < stored else { return }
+        throw ErrorReply(
+            "ERR '\(name)' stores \(stored) bytes, more than the limit of \(new.memoryBytesMax); "
+                + "choose a higher one, or delete data first"
+        )
+    }
+
+    private var list: RESPValue {
+        let total = total
+        let applications = table.ids.map { id -> RESPValue in
+            let (scope, application) = (table.scope(of: id), table[id])
+            let databases = id == .default ? scope.databases.numbers : application?.databases ?? []
+            return .map([
+                .init("name", .text(table.name(of: id))),
+                .init("databases", .array(databases.map { .number($0) })),
+                .init("sessions", .number(total.sessions(of: id).count)),
+                .init("keys", .number(total.keys(of: scope).count)),
+                .init("memory", .number(total.memoryBytes(of: scope))),
+                .init("fullest-node", .number(bytesOnFullestNode(of: scope))),
+                .init("max-memory", .number(application?.memoryBytesMax ?? 0)),
+            ])
+        }
+        let databases = total.databases.enumerated().filter { $0.element.count > 0 }.map {
+            number,
+            stored -> RESPValue in
+            .map([
+                .init("database", .number(number)),
+                .init("app", .text(table.name(of: table.owner(ofDatabase: UInt8(number))))),
+                .init("keys", .number(stored.count)), .init("memory", .number(stored.bytes)),
+            ])
+        }
+        return .map([.init("apps", .array(applications)), .init("databases", .array(databases))])
+    }
+
+    private func end(_ id: ApplicationID, in group: Int, from position: Int) -> KeyedOperation {
+        begin(
+            .end(id, group: group),
+            "SWEEP",
+            at: group,
+            [id.index, position],
+            .end(id, from: position)
+        )
+    }
+
+    private func begin(
+        _ step: Step,
+        _ name: String,
+        at group: Int,
+        _ numbers: [Int],
+        _ action: Action
+    )
+        -> KeyedOperation
+    {
+        steps.append(step)
+        openCount += 1
+        let slot = HashSlot.range(ofGroup: group, groupCount: groupCount).lowerBound
+        let words = ["HOLDFAST", "APPS", name, "\(slot)"] + numbers.map(String.init)
+        var operation = KeyedOperation(slot: slot, action: action)
+        operation.frame = RequestFrame(arguments: words.map { Array($0.utf8) })
+        operation.reach = .anyNode
+        return operation
+    }
+}

@@ -1,0 +1,100 @@
+// Applies the commands that concern applications, and names the application of other commands.
+//
+// A command with a secret needs no number: the application is a part of the secret's digest. One
+// that names a subject or a bare handle has the number before it in the log, unless that is 0.
+
+package import Bytes
+import HoldfastWire
+import Keyspace
+
+/// One step in ending all sessions of an application.
+package struct EndApplication: Equatable, Sendable {
+    package var id: ApplicationID
+    /// The first record to look at.
+    package var position: Int
+
+    package init(_ id: ApplicationID, from position: Int) {
+        (self.id, self.position) = (id, position)
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.write(id.number)
+        writer.writeCount(position)
+    }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        id = try ApplicationID(from: &reader)
+        position = try reader.readCount(limit: KeyspaceLimits.recordSlots)
+    }
+}
+
+extension StateMachine {
+    mutating func apply(_ change: ApplicationChange) -> Outcome {
+        do {
+            try applications.apply(change, users: users.all)
+            return .ok
+        } catch {
+            return .reply(RESPValue(error))
+        }
+    }
+
+    /// Returns the position of the next step; 0 after the last.
+    mutating func apply(_ step: EndApplication) -> Outcome {
+        let note = RevocationNote(reason: ArraySlice("application ended".utf8))
+        let end = min(step.position + Limits.sweepStepsPerEntry, records.slots)
+        for slot in RecordID(min(step.position, end))..<RecordID(end)
+        where isSession(slot) && ApplicationID(ofRecord: records.payload(slot)) == step.id {
+            if let record = recordIfLive(slot) { revoke(record, note, at: time) }
+        }
+        return .integer(end == records.slots || sessionUsage[step.id].count == 0 ? 0 : end)
+    }
+
+    /// Returns the application of a session or a tombstone.
+    package func application(of handle: SessionHandle) -> ApplicationID? {
+        storedRecord(handle, hash: hash(handle)).map {
+            ApplicationID(ofRecord: records.payload($0))
+        }
+    }
+}
+
+extension Command {
+    /// The application of a command that names a subject or a bare handle.
+    var application: ApplicationID? {
+        switch self {
+        case .create(let create): create.application
+        case .revoke(let revoke): revoke.application
+        case .revokeAll(let revoke): revoke.application
+        case .changeSubject(let change): change.application
+        case .forget(let forget): forget.application
+        default: nil
+        }
+    }
+}
+
+extension ByteReader {
+    mutating func readCommandOfApplication() throws(DecodeError) -> Command {
+        let id = try ApplicationID(from: &self)
+        guard id != .default else { throw .invalid("the default application has no prefix") }
+        func with<Fields>(_ fields: Fields, _ path: WritableKeyPath<Fields, ApplicationID>)
+            -> Fields
+        {
+            var fields = fields
+            fields[keyPath: path] = id
+            return fields
+        }
+        let tag = try readUInt8()
+        switch CommandTag(rawValue: tag) {
+        case .create, .create3:
+            let level: ClusterLevel = tag == CommandTag.create.rawValue ? .first : .third
+            return .create(with(try CreateSession(from: &self, at: level), \.application))
+        case .revoke, .revoke3:
+            let level: ClusterLevel = tag == CommandTag.revoke.rawValue ? .first : .third
+            return .revoke(with(try RevokeSession(from: &self, at: level), \.application))
+        case .revokeAll: return .revokeAll(with(try RevokeSubject(from: &self), \.application))
+        case .changeSubject:
+            return .changeSubject(with(try ChangeSubject(from: &self), \.application))
+        case .forget: return .forget(with(try ForgetSubject(from: &self), \.application))
+        default: throw .unknownTag(tag)
+        }
+    }
+}

@@ -1,0 +1,220 @@
+// Implements `holdfast apps`: manages the applications that share a cluster.
+
+import ArgumentParser
+import Bytes
+import ClusterConfig
+import ClusterStatus
+import HoldfastAdmin
+import HoldfastWire
+import NodeBasics
+
+struct AppsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "apps",
+        abstract: "Keeps the applications that share a cluster apart.",
+        discussion: """
+            An application has its own subjects, sessions, databases, channels, events and limit \
+            on memory. Its users ('holdfast users add --app') reach nothing else. All other users \
+            and databases belong to the application 'default'. Exit codes: 0 done, 1 refused, 64 \
+            wrong arguments, 69 the cluster could not be reached.
+            """,
+        subcommands: [AppsAdd.self, AppsSet.self, AppsList.self, AppsEmpty.self, AppsRemove.self]
+    )
+}
+
+struct AppSettings: ParsableArguments {
+    @Argument(help: "The application's name: lower-case letters, digits, '-' and '_'.")
+    var name: String
+
+    @Option(
+        help: """
+            Its databases from 1 to 15, such as 1,2, with the keys that they have. Its clients \
+            start in the first.
+            """
+    )
+    var databases: String?
+
+    @Option(help: "The most memory that it may use on a node, such as 512MiB; 0 for no limit.")
+    var maxMemory: String?
+
+    func validate() throws {
+        guard let maxMemory, ByteSize(maxMemory)?.bytes ?? -1 < 0 else { return }
+        throw ValidationError("--max-memory is a size such as 65536, 64KiB, 512MiB or 4GiB")
+    }
+
+    /// Makes the change, and shows the application.
+    fileprivate func send(_ verb: String, _ options: UserOptions) async {
+        var arguments = ["APPS", verb, name]
+        if let databases { arguments += ["DATABASES", databases] }
+        if let size = maxMemory.flatMap(ByteSize.init) {
+            arguments += ["MAXMEMORY", "\(size.bytes)"]
+        }
+        let cluster = await options.change(arguments)
+        let changed = await cluster.apps().filter { $0.name == name }
+        printOutput(options.json ? changed.map(\.json.encoded) : ListedApp.table(changed))
+    }
+}
+
+struct AppsAdd: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "add",
+        abstract: "Adds an application."
+    )
+
+    @OptionGroup var options: UserOptions
+    @OptionGroup var settings: AppSettings
+
+    func run() async { await settings.send("ADD", options) }
+}
+
+struct AppsSet: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "set",
+        abstract: "Changes the databases or the limit of an application; of 'default', the limit."
+    )
+
+    @OptionGroup var options: UserOptions
+    @OptionGroup var settings: AppSettings
+
+    func validate() throws {
+        guard settings.databases == nil, settings.maxMemory == nil else { return }
+        throw ValidationError("give --databases or --max-memory")
+    }
+
+    func run() async { await settings.send("SET", options) }
+}
+
+struct AppsList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "Lists the applications, with their databases, sessions, keys and memory."
+    )
+
+    @OptionGroup var options: UserOptions
+
+    func run() async {
+        let apps = await options.cluster.connect().apps()
+        let json: JSON = ["apps": .list(apps.map(\.json))]
+        printOutput(options.json ? [json.encoded] : ListedApp.table(apps))
+    }
+}
+
+struct AppsEmpty: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "empty",
+        abstract: "Ends all sessions of an application, and deletes all its keys.",
+        discussion: "Disable its users first, or they go on storing data."
+    )
+
+    /// A session that is rotated can escape one pass.
+    private static let passesMax = 3
+
+    @OptionGroup var options: UserOptions
+
+    @Argument(help: "The application's name.")
+    var name: String
+
+    @Flag(help: "Do it. Without this flag, only prints what would be deleted.")
+    var yes = false
+
+    func run() async throws {
+        let cluster = await options.cluster.connect()
+        let before = try await find(in: cluster)
+        let amount = "\(before.sessions) sessions and \(before.keys) keys"
+        guard yes else {
+            reportError("'\(name)' has \(amount); add --yes to delete them")
+            throw ExitCode(1)
+        }
+        reportError("deleting \(amount) of '\(name)'")
+        for _ in 0..<Self.passesMax {
+            await cluster.require(["APPS", "EMPTY", name], timeout: .seconds(600))
+            let left = try await find(in: cluster)
+            guard left.sessions + left.keys == 0 else { continue }
+            return printOutput(options.json ? left.json.encoded : "\(name) is empty")
+        }
+        reportError("'\(name)' still gets new data; disable its users, and run this again")
+        throw ExitCode(1)
+    }
+
+    private func find(in cluster: KnownCluster) async throws -> ListedApp {
+        if let app = await cluster.apps().first(where: { $0.name == name }) { return app }
+        reportError("no application '\(name)'; see 'holdfast apps list'")
+        throw ExitCode(1)
+    }
+}
+
+struct AppsRemove: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remove",
+        abstract: "Removes an application that has no users, sessions or keys."
+    )
+
+    @OptionGroup var options: UserOptions
+
+    @Argument(help: "The application's name.")
+    var name: String
+
+    func run() async {
+        await options.change(["APPS", "REMOVE", name])
+        options.show(name, "is removed")
+    }
+}
+
+extension UserOptions {
+    /// Changes the applications, and waits until the nodes know the change.
+    @discardableResult
+    fileprivate func change(_ arguments: [String]) async -> KnownCluster {
+        let known = await cluster.discover()
+        let watch = UserChangeWatch(before: await known.requireAccess())
+        await known.require(arguments)
+        await wait(watch, for: known, changing: "applications")
+        return known
+    }
+}
+
+extension KnownCluster {
+    fileprivate func apps() async -> [ListedApp] {
+        guard case .array(let items)? = ReplyFields(await require(["APPS", "LIST"]))["apps"]
+        else { fail(.unavailable("the reply is no list of applications: is it holdfastd?")) }
+        return items.map { ListedApp(fields: ReplyFields($0)) }
+    }
+}
+
+private struct ListedApp {
+    let fields: ReplyFields
+
+    var name: String { fields.text("name") ?? "?" }
+    var sessions: Int { number("sessions") }
+    var keys: Int { number("keys") }
+
+    private func number(_ name: String) -> Int { Int(clamping: fields.number(name) ?? 0) }
+
+    private var databases: [Int64] {
+        guard case .array(let items)? = fields["databases"] else { return [] }
+        return items.compactMap { if case .integer(let number) = $0 { number } else { nil } }
+    }
+
+    var json: JSON {
+        [
+            "name": .text(name), "databases": .list(databases.map(JSON.integer)),
+            "sessions": .number(sessions), "keys": .number(keys),
+            "memoryBytes": .number(number("memory")),
+            "memoryBytesMax": .number(number("max-memory")),
+        ]
+    }
+
+    static func table(_ apps: [ListedApp]) -> [String] {
+        columns(
+            [["app", "sessions", "keys", "memory", "max-memory", "databases"]] + apps.map(\.row)
+        )
+    }
+
+    private var row: [String] {
+        let limit = number("max-memory")
+        return [
+            name, "\(sessions)", "\(keys)", "\(ByteSize(bytes: number("memory")))",
+            limit == 0 ? "-" : "\(ByteSize(bytes: limit))",
+            databases.isEmpty ? "-" : databases.map(String.init).joined(separator: ","),
+        ]
+    }
+}

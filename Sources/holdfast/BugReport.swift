@@ -1,0 +1,111 @@
+// Implements `holdfast report`: writes one file with what a bug report needs.
+//
+// It must never write a secret, a session's id, a subject, or the address of a client.
+
+import ArgumentParser
+import Bytes
+import ClusterConfig
+import ClusterStatus
+import Glibc
+import HoldfastAdmin
+import HoldfastWire
+import LogStore
+import Sealing
+
+struct ReportCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "report",
+        abstract:
+            "Writes the status, settings, metrics and recent warnings of all nodes to a file.",
+        discussion: """
+            The file is JSON. It has the names and addresses of nodes, and the names of \
+            applications, but no key, password, session id, subject or address of a client. It \
+            says which nodes did not answer. The role 'monitor' is enough. Exit codes: 0 written, \
+            69 no node could be reached, 74 the file exists or cannot be written.
+            """
+    )
+
+    @OptionGroup var cluster: ClusterOptions
+
+    @Argument(
+        help: "The new file, or - for standard output (default: holdfast-report-TIME.json).",
+        completion: .file()
+    )
+    var file: String?
+
+    func run() async throws {
+        let now = CreationTime.now
+        let path = file ?? "holdfast-report-\(now.unixSeconds).json"
+        guard path == "-" || access(path, F_OK) != 0 else {
+            reportError("\(path) exists; name a new file")
+            throw ExitCode(74)
+        }
+        let known = await cluster.connect().withAllMembers()
+        let status = await ClusterStatus.fetch(known)
+        let nodes = await withTaskGroup { tasks in
+            for node in known.nodes {
+                tasks.addTask { (node.name, await Self.part(of: node, in: known)) }
+            }
+            return await tasks.reduce(into: []) { $0.append($1) }.sorted { $0.0 < $1.0 }
+        }
+        let report: JSON = [
+            "time": .number(now.unixSeconds), "tool": .text(Release.version),
+            "verdict": .text(ClusterVerdict(status).text),
+            "status": status.withoutClientAddresses.json, "nodes": .object(nodes),
+        ]
+        guard path != "-" else { return printOutput(report.encoded) }
+        do {
+            try DurableFile.replace(path, with: Array((report.encoded + "\n").utf8))
+        } catch {
+            reportError("\(error)")
+            throw ExitCode(74)
+        }
+        let answered = status.nodes.count { $0.problem == nil }
+        printOutput("wrote \(path); \(answered) of \(status.nodes.count) nodes answered")
+    }
+
+    private static func part(of node: NodeConfiguration, in cluster: KnownCluster) async -> JSON {
+        let reply: RESPValue
+        do {
+            try await cluster.identify(node)
+            reply = try await NodeProbe.send(
+                node,
+                ["HOLDFAST", "REPORT"],
+                using: cluster.encryption,
+                timeout: .seconds(5)
+            )
+        } catch {
+            return ["problem": .text("\(error)")]
+        }
+        if let error = reply.asError {
+            return [
+                "problem": .text(error.isUnknownSubcommand ? "runs an older release" : error.text)
+            ]
+        }
+        let fields = ReplyFields(reply)
+        let samples = (fields.text("metrics") ?? "").split(separator: "\n").filter {
+            $0.first != "#"
+        }
+        var warnings: [JSON] = []
+        if case .array(let items)? = fields["warnings"] {
+            warnings = items.map { object($0, nested: "details") }
+        }
+        return [
+            "settings": object(fields["settings"] ?? .null), "warnings": .list(warnings),
+            "metrics": .list(samples.map { .text(String($0)) }),
+        ]
+    }
+
+    /// RESP2 sends a map as an array, so only the caller knows which values are maps too.
+    private static func object(_ value: RESPValue, nested: String? = nil) -> JSON {
+        let fields = ReplyFields(value)
+        return .object(
+            fields.names.map { name in
+                if name == nested { return (name, object(fields[name] ?? .null)) }
+                return (
+                    name, fields.number(name).map(JSON.number) ?? .text(fields.text(name) ?? "")
+                )
+            }
+        )
+    }
+}

@@ -1,0 +1,180 @@
+// Applications on a real cluster: their limits, the gateway, a restore, and the tool's refusals.
+
+import Foundation
+import Testing
+
+@Suite("Applications of a cluster", .serialized)
+struct ApplicationTests {
+    @Test("one fills its share, and the logins of others go on, also under new leaders")
+    func quota() async throws {
+        try await TestCluster.with(settings: [Company.timing]) { cluster in
+            let company = try Company(cluster)
+            try company.tool("apps set shop --max-memory 64KiB")
+            let (shop, blog) = (try company.connect("shop"), try company.connect("blog"))
+            let id = try shop.ask("SESSION CREATE alice")[after: "id"]
+            let value = String(repeating: "v", count: 1_000)
+            let replies = try (0..<80).map { try shop.ask("SET \($0) \(value)")[0] }
+            #expect(50...62 ~= replies.count { $0 == "OK" })
+            #expect(replies[79].hasPrefix("-OOM this application's share"))
+            #expect(
+                try shop.ask(["EVAL", "return redis.call('set', 'x', ARGV[1])", "0", value + value]
+                )[0].hasPrefix("-OOM")
+            )
+            #expect(
+                try company.tool("apps set shop --max-memory 8KiB", exits: 1).contains(
+                    "more than the limit"
+                )
+            )
+            #expect(try blog.ask("SET 0 \(value)") == ["OK"])
+
+            try cluster.crash("n3")
+            // Only a request to all groups shows that each has a leader again.
+            try await cluster.wait { try blog.ask("SESSION EVENTS *").first == "cursor" }
+            for user in 0..<12 {
+                try await cluster.wait { try blog.ask("SESSION CREATE user-\(user)").first == "id" }
+                let login = "SESSION CREATE user-\(user) SET large \(value)\(value)"
+                #expect(try shop.ask(login)[0].hasPrefix("-OOM"))
+            }
+            #expect(try shop.ask("SESSION REVOKE \(id)") == ["1"])
+            #expect(try shop.ask("FLUSHALL") == ["OK"])
+            try await cluster.wait { try shop.ask("SESSION CREATE alice").first == "id" }
+            #expect(try blog.ask("DBSIZE") == ["1"])
+            let metrics = try company.request("/metrics", as: "shop")
+            #expect(metrics.status == 403)
+        }
+    }
+
+    @Test("the tool refuses what would lose or hand over data, and empties an application")
+    func administration() async throws {
+        try await TestCluster.with(nodeCount: 1) { cluster in
+            var company = try Company(cluster)
+            let shop = try company.connect("shop")
+            try shop.ask("SET a 1")
+            let id = try shop.ask("SESSION CREATE alice")[after: "id"]
+            for (line, cause) in [
+                ("apps add news --databases 4,1", "database 1 belongs to 'shop'"),
+                ("apps add news --databases 0", "stays with the default"),
+                ("apps add news --databases 4,4", "different numbers"),
+                ("apps add News", "lower-case"), ("apps add shop", "exists"),
+                ("apps set shop --databases 1", "database 2 has keys"),
+                ("apps set shop --databases 1,2", "keep it first"),
+                ("apps remove shop", "1 sessions and 1 keys"), ("apps empty shop", "--yes"),
+                ("apps remove blog", "the user 'blog' belongs"),
+                ("users add x --role operator --app shop", "for the whole cluster"),
+                ("users role shop monitor", "for the whole cluster"),
+                ("users add x --role app --app news", "no application 'news'"),
+            ] {
+                #expect(try company.tool(line, exits: 1).contains(cause), "\(line)")
+            }
+            try company.addUser("operator", "--role operator")
+            try company.tool("session validate \(id)", as: "operator", exits: 1)
+            try company.tool("session validate \(id) --app shop", as: "operator")
+            #expect(
+                try company.tool("session list alice --app shop", as: "blog", exits: 1).contains(
+                    "only an operator"
+                )
+            )
+            #expect(try shop.ask("SCRIPT FLUSH")[0].hasPrefix("-NOPERM"))
+            #expect(try company.connect("operator").ask("SCRIPT FLUSH") == ["OK"])
+
+            try company.tool("apps empty shop --yes")
+            #expect(try shop.ask("SESSION VALIDATE \(id)")[after: "status"] == "revoked")
+            try company.tool("users move shop blog")
+            #expect(shop.isClosed())
+            try company.tool("apps remove shop")
+            #expect(try company.connect("default").ask("SELECT 2") == ["OK"])
+            let events = try company.request("/dashboard/events", as: "operator").text
+            for kind in ["app-added", "user-moved", "app-removed", #""app":"shop""#] {
+                #expect(events.contains(kind))
+            }
+        }
+    }
+
+    @Test("a proxy checks the application of its path or of its user")
+    func gateway() async throws {
+        let settings = [
+            "gateway: {trusted-proxies: [127.0.0.1], oauth: on, public-url: 'https://a.example'}",
+            Company.timing,
+        ]
+        try await TestCluster.with(settings: settings) { cluster in
+            let company = try Company(cluster)
+            for user in 0..<6 {
+                let pair = try company.connect("shop").ask("SESSION CREATE user-\(user) REFRESH")
+                let bearer = ["Authorization: Bearer \(pair[after: "id"])"]
+                let statuses = try ["/apps/shop", "/apps/blog", "", "/apps/news"].map {
+                    try company.request($0 + "/auth/nginx", as: nil, bearer).status
+                }
+                #expect(statuses == [200, 401, 401, 503])
+                let refreshes = try ["/apps/blog", "", "/apps/shop"].map {
+                    try company.request(
+                        $0 + "/auth/token",
+                        as: nil,
+                        body:
+                            "grant_type=refresh_token&refresh_token="
+                            + pair[after: "refresh-token"],
+                        type: "application/x-www-form-urlencoded"
+                    ).status
+                }
+                #expect(refreshes == [400, 400, 200])
+            }
+            let body = #"{"subject":"user-0"}"#
+            #expect(
+                try company.request("/apps/shop/v1/sessions", as: "blog", body: body).status == 403
+            )
+        }
+    }
+
+    @Test("a restore into more groups keeps them apart, and applies the logouts of all")
+    func restore() async throws {
+        try await TestCluster.with(nodeCount: 1, groupCount: 2) { cluster in
+            var company = try Company(cluster)
+            try company.addUser("operator", "--role operator")
+            try company.tool("session-keys add sess: --database 2")
+            let users = ["shop", "blog", "default"]
+            let ids = try users.map { user in
+                let client = try company.connect(user)
+                try client.ask("SET name \(user)")
+                try client.ask("SET sess:1 \(user)")
+                return try (0..<8).map { try client.ask("SESSION CREATE user-\($0)")[after: "id"] }
+            }
+            let (file, list) = (cluster.data("backup"), cluster.data("list"))
+            #expect(try cluster.backup(to: file).code == 0)
+            for (user, own) in zip(users, ids) {
+                #expect(try company.connect(user).ask("SESSION REVOKE \(own[0])") == ["1"])
+            }
+            try company.connect("shop").ask("DEL sess:1")
+            let events = "session events --all --once --handles"
+            #expect(try company.tool(events, as: "default", exits: 1).contains("needs an operator"))
+            try company.tool(events, as: "shop", exits: 1)
+            try company.tool(events, as: "operator").write(
+                toFile: list,
+                atomically: true,
+                encoding: .utf8
+            )
+
+            #expect(try cluster.terminate("n1") == 0)
+            try FileManager.default.removeItem(atPath: cluster.data("n1"))
+            try cluster.reconfigure("11111111222233334444555555555555", UUID().uuidString)
+            try cluster.reconfigure("groups: 2", "groups: 4")
+            try cluster.readConfigurationAgain()
+            let restored = try cluster.restore(
+                "n1",
+                from: file,
+                ["--groups", "4", "--revoked", list]
+            )
+            try #require(restored.code == 0, "\(restored.text)")
+            try cluster.start("n1")
+            try await cluster.waitUntilReady()
+            for (user, own) in zip(users, ids) {
+                let client = try company.connect(user)
+                let statuses = try ids.joined().map { try client.ask("SESSION VALIDATE \($0)")[1] }
+                let expected = ids.joined().map {
+                    $0 == own[0] ? "revoked" : own.contains($0) ? "valid" : "unknown"
+                }
+                #expect(statuses == expected)
+                #expect(try client.ask("GET name") == [user])
+                #expect(try client.ask("GET sess:1") == [user == "shop" ? "nil" : user])
+            }
+        }
+    }
+}

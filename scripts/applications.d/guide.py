@@ -1,0 +1,1 @@
+../middlewares.d/guide.py
