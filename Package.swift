@@ -149,7 +149,13 @@ target("phones-example")?.exclude = ["backend.py", "TokenKeeper.swift"]
 target("PhoneTokens")?.path = "docs/examples/Phones"
 target("PhoneTokens")?.exclude = ["backend.py", "main.swift"]
 target("HoldfastServer")?.resources =
-    words("dashboard.html dashboard.css dashboard.js elements.js rates.js charts.js lists.js")
+    words(
+        """
+        dashboard.html dashboard.css dashboard.js applications.js attempts.js charts.js \
+        elements.js events.js formats.js navigation.js nodes.js policies.js rates.js requests.js \
+        sessions.js tiles.js verdict.js zones.js
+        """
+    )
     .map { .embedInCode("Http/Dashboard/\($0)") }
 target("RaftCoreTests")?.exclude = ["Transcripts"]
 target("SimulationTests")?.exclude = ["failed-seeds.txt"]

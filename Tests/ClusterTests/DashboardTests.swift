@@ -6,7 +6,7 @@ import Testing
 
 @Suite("The dashboard", .serialized)
 struct DashboardTests {
-    /// Returns the page as it is after some seconds.
+    /// Returns the document as it is after some seconds. It contains the hidden pages too.
     private static func page(_ path: String, as user: String, _ cluster: TestCluster) throws
         -> String
     {
@@ -25,6 +25,35 @@ struct DashboardTests {
         )
         _ = browser.wait()
         return try String(contentsOfFile: output, encoding: .utf8)
+    }
+
+    /// Runs `holdfast` on the cluster, and requires success. Returns its output.
+    @discardableResult
+    private static func run(_ arguments: [String], _ cluster: TestCluster) throws -> String {
+        let result = try cluster.holdfast(arguments + ["--config", cluster.configurationPath])
+        try #require(result.code == 0, "\(result.text)")
+        return result.text
+    }
+
+    /// Adds an operator. Returns its name and password, as an address has them.
+    private static func addOperator(_ cluster: TestCluster) throws -> String {
+        let added = try run(["users", "add", "ops", "--role", "operator", "--json"], cluster)
+        let answer = try JSONDecoder().decode([String: String].self, from: Data(added.utf8))
+        return "ops:\(try #require(answer["password"]))"
+    }
+
+    /// Returns the names of the pages that are not hidden.
+    private static func visiblePages(_ document: String) -> [String] {
+        ["overview", "nodes", "applications", "sessions", "suspicious", "events"]
+            .filter { document.contains("<div id=\"page-\($0)\">") }
+    }
+
+    /// Puts n1 and n3 into one zone, and n2 into another. Only n2, which serves the page, reloads.
+    private static func addZones(_ cluster: TestCluster) throws {
+        for (name, zone) in ["n1": "east", "n2": "west", "n3": "east"] {
+            try cluster.reconfigure("name: \(name)\n", "name: \(name)\n    zone: \(zone)\n")
+        }
+        try cluster.signal("n2", SIGHUP)
     }
 
     /// Creates a session, and uses it from two places until the dashboard's events name them.
@@ -67,15 +96,11 @@ struct DashboardTests {
     func cluster() async throws {
         try await TestCluster.withClient { cluster, client in
             let subject = "<img src=x onerror=document.title='owned'>"
-            let policy = ["policy", "set", "web", "--idle", "840", "--places", "--config"]
-            try #require(try cluster.holdfast(policy + [cluster.configurationPath]).code == 0)
+            try Self.run(["policy", "set", "web", "--idle", "840", "--places"], cluster)
             try await Self.expectErasure(cluster, client)
             try await Self.steal(from: subject, at: "<img src=y>", cluster)
-            let options = ["--role", "operator", "--json", "--config", cluster.configurationPath]
-            let added = try cluster.holdfast(["users", "add", "ops"] + options)
-            let answer = try JSONDecoder()
-                .decode([String: String].self, from: Data(added.text.utf8))
-            let user = "ops:\(try #require(answer["password"]))"
+            let user = try Self.addOperator(cluster)
+            try Self.addZones(cluster)
             let path = try #require(
                 subject.addingPercentEncoding(withAllowedCharacters: .alphanumerics)
             )
@@ -84,7 +109,7 @@ struct DashboardTests {
             try await cluster.wait(or: page) {
                 page = try Self.page("#\(path)", as: user, cluster)
                 return ["Serving; it survives one failure", "1 session of", "user-added", "14 min"]
-                    .allSatisfy { page.contains(">\($0)") }
+                    .allSatisfy { page.contains(">\($0)") } && page.contains("<b>Zone east</b>")
             }
             for name in cluster.names { #expect(page.contains("<td>\(name)</td>")) }
             #expect(page.contains("1 session of &lt;img src=x"), "\(page)")
@@ -93,7 +118,9 @@ struct DashboardTests {
                 #expect(page.contains(">\(part)"), "\(part)")
             }
             #expect(page.contains(#""Last place"><div>&lt;img src=y"#), "\(page)")
-            #expect(page.contains("<title>Holdfast</title>"))
+            #expect(page.contains("<title>Sessions – Holdfast</title>"))
+            #expect(Self.visiblePages(page) == ["sessions"])
+            #expect(page.contains(">none</b><span>last backup") && !page.contains("in default"))
             #expect(!page.contains("<img") && !page.contains("<script>"))
             #expect(page.contains("<b>1</b><span>sessions"))
 
@@ -103,8 +130,28 @@ struct DashboardTests {
                 return page.contains(">Not serving: no majority") && page.contains("search failed")
             }
             #expect(page.contains("<b>unknown</b><span>sessions"), "\(page)")
+            #expect(page.contains("<b>unknown</b><span>keys"), "\(page)")
+            #expect(page.contains("<li>Zone east does not answer: n1, n3</li>"), "\(page)")
+            #expect(!page.contains("<li>n1: "))
+            #expect(page.contains(">! n2<") && page.contains(">✕ n1<"))
             #expect(page.contains(">May be outdated") && page.contains(">Two places"), "\(page)")
             #expect(page.contains("A search changes no session") && !page.contains("0 sessions"))
+        }
+    }
+
+    @Test("has short pages, draws no redirect as an error, and ends sessions in one application")
+    func pages() async throws {
+        try await TestCluster.with { cluster in
+            let script = URL(fileURLWithPath: #filePath + "/../../../scripts/try_dashboard.py")
+            let ports = try [
+                cluster.httpPort(of: "n2"), cluster.port(of: "n2"), cluster.clusterPort(of: "n2"),
+            ]
+            let result = try cluster.holdfast(
+                ["--kill-after=5", "240", "python3", script.standardized.path]
+                    + ports.map { "\($0)" },
+                program: "/usr/bin/timeout"
+            )
+            #expect(result.code == 0, "\(result.text)")
         }
     }
 }

@@ -15,12 +15,18 @@ enum Dashboard {
         return reply
     }()
 
-    /// The scripts as one file. `dashboard.js` starts the page, so it comes last.
+    /// The scripts as one file. `elements.js` turns on strict mode, so it comes first;
+    /// `dashboard.js` starts the page, so it comes last.
     static let script = HttpReply(
         Array(
             [
-                PackageResources.elements_js, PackageResources.rates_js, PackageResources.charts_js,
-                PackageResources.lists_js, PackageResources.dashboard_js,
+                PackageResources.elements_js, PackageResources.formats_js,
+                PackageResources.requests_js, PackageResources.rates_js, PackageResources.zones_js,
+                PackageResources.charts_js, PackageResources.verdict_js, PackageResources.tiles_js,
+                PackageResources.nodes_js, PackageResources.applications_js,
+                PackageResources.policies_js, PackageResources.sessions_js,
+                PackageResources.events_js, PackageResources.attempts_js,
+                PackageResources.navigation_js, PackageResources.dashboard_js,
             ].joined()
         ),
         type: "text/javascript; charset=utf-8"

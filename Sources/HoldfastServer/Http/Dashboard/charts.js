@@ -3,18 +3,40 @@
 /** The milliseconds between two points of a line. */
 const pointDistance = 2000;
 
-/** Draws all charts for the nodes `names`, up to the time `end`. */
-function drawCharts(names, end) {
+/** The colors of lines. None is near red or amber, which mean a failure or a warning. */
+const colorCount = 5;
+const series = (index) => `var(--series-${index % colorCount})`;
+/** The patterns of lines with the same color, for SVG and for the legend's border. */
+const patterns = [["none", "solid"], ["6 5", "dashed"], ["0.1 4", "dotted"]];
+
+/** Returns a line for each node. The nodes of a zone share a color. */
+function nodeLines(nodes, valuesOf) {
+  const zones = zonesOf(nodes);
+  return zones.flatMap((zone, zoneIndex) => zone.nodes.map((node, index) => ({
+    name: node.name, values: valuesOf(node), isDown: !node.up,
+    color: series(zones.length > 1 ? zoneIndex : index),
+    pattern: zones.length > 1 ? index : Math.floor(index / colorCount),
+  })));
+}
+
+/** Draws all charts, up to the time `end`. */
+function drawCharts(nodes, end) {
   const times = [];
   for (let time = end - timeShown; time <= end; time += pointDistance) times.push(time);
-  const rates = times.map((time) => names.map((name) => ratesAt(name, time)));
+  const rates = times.map((time) => nodes.map((node) => ratesAt(node.name, time)));
   const line = (name, color, combine, key) =>
     ({ name, color, values: rates.map((all) => combine(all, key)) });
-  drawChart("requests", times, names.map((name, index) =>
-    line(name, series(index), (all) => all[index]?.requests ?? null)));
-  drawChart("errors", times, [
-    line("not served", "var(--bad)", sum, "failures"), line("other", series(6), sum, "otherErrors"),
-  ]);
+  drawChart("requests", times, nodeLines(nodes, (node) =>
+    rates.map((all) => all[nodes.indexOf(node)]?.requests ?? null)));
+  const failures = line("not served", "var(--bad)", sum, "failures");
+  // A red line along the axis would look like a failure.
+  if (!failures.values.some((value) => value > 0)) failures.color = "var(--soft)";
+  drawChart("errors", times, [failures, line("other", series(0), sum, "otherErrors")]);
+  const steps = stepWords.filter((word) => sum(rates.at(-1), word) > 0)
+    .map((word) => `${word} ${compact(sum(rates.at(-1), word))}`);
+  if (steps.length > 0) {
+    byId("chart-errors").lastChild.append(element("small", `not drawn: ${steps.join(", ")}`));
+  }
   drawChart("latency", times, [
     line("reads", series(0), max, "read"), line("writes", series(1), max, "write"),
   ]);
@@ -38,12 +60,12 @@ function roundUp(value) {
 
 function drawChart(id, times, lines) {
   const target = byId(`chart-${id}`);
-  const [width, height] = [target.clientWidth, 130];
+  const [width, height] = [target.clientWidth, target.clientWidth < 400 ? 100 : 130];
   const [left, right, top, bottom] = [42, width - 2, 8, height - 20];
   const highest = roundUp(Math.max(1, ...lines.flatMap((line) => line.values)));
   const x = (time) => left + ((time - times[0]) / timeShown) * (right - left);
   const y = (value) => bottom - (value / highest) * (bottom - top);
-  const svg = shape("svg", { viewBox: `0 0 ${width} ${height}`, "aria-hidden": "true" });
+  const svg = shape("svg", { viewBox: `0 0 ${width} ${height}`, height, "aria-hidden": "true" });
   for (const value of [0, highest / 2, highest]) {
     svg.append(
       shape("line", { x1: left, x2: right, y1: y(value), y2: y(value) }),
@@ -56,22 +78,22 @@ function drawChart(id, times, lines) {
     svg.append(shape("text", place, clock(time).slice(0, 5)));
   }
   // The first line is drawn last, on top of the others.
-  for (const { color, values } of [...lines].reverse()) {
+  for (const { color, pattern = 0, values } of [...lines].reverse()) {
     // A gap in the figures is a gap in the line. "h0" makes a single point visible.
     const steps = values.map((value, i) => {
       if (value === null) return "";
       const point = `${x(times[i]).toFixed(1)},${y(value).toFixed(1)}`;
       return (values[i - 1] ?? null) === null ? `M${point}h0` : `L${point}`;
     });
-    const path = shape("path", { d: steps.join("") });
+    const path = shape("path", { d: steps.join(""), "stroke-dasharray": patterns[pattern % patterns.length][0] });
     path.style.stroke = color;
     svg.append(path);
   }
   const legend = element("div", undefined, { class: "legend" });
-  for (const { name, color, values } of lines) {
+  for (const { name, color, pattern = 0, values, isDown } of lines) {
     const [entry, mark] = [element("span"), element("i")];
-    mark.style.background = color;
-    entry.append(mark, `${name} ${compact(values.at(-1))}`);
+    mark.style.borderTop = `3px ${patterns[pattern % patterns.length][1]} ${color}`;
+    entry.append(mark, isDown ? element("span", `${name} ✕`, { class: "bad" }) : `${name} ${compact(values.at(-1))}`);
     legend.append(entry);
   }
   target.replaceChildren(svg, legend);

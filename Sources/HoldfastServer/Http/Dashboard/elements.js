@@ -1,5 +1,4 @@
-// Builds the page's elements, formats numbers, and sends requests. Text from the cluster is always
-// inserted as text, never as markup.
+// Builds the page's elements. Text from the cluster is always inserted as text, never as markup.
 "use strict";
 
 const byId = (id) => document.getElementById(id);
@@ -22,6 +21,13 @@ function setText(id, text) {
   if (byId(id).textContent !== text) byId(id).textContent = text;
 }
 
+/** Puts a smaller line below a text. */
+function withDetail(text, detail) {
+  const cell = element("div", text);
+  if (detail) cell.append(element("small", detail));
+  return cell;
+}
+
 /** Fills a table. The last cell of a short row spans the rest. On a phone each row is a card. */
 function table(id, heads, rows) {
   const head = element("tr", undefined, { class: "head" });
@@ -42,7 +48,8 @@ function table(id, heads, rows) {
 
 /** A table that shows its items in pages. Its buttons are in the element `ID-pages`. */
 class PagedTable {
-  static pageSize = 10;
+  /** Fewer rows on a phone, where each is a card. */
+  static pageSize = matchMedia("(max-width: 40rem)").matches ? 5 : 10;
 
   constructor(id, heads, row) {
     Object.assign(this, { id, heads, row, items: [], page: 0 });
@@ -78,66 +85,4 @@ class PagedTable {
     const kept = items.filter((item) => known.has(JSON.stringify(item)));
     this.show(kept.length > 0 ? kept : items);
   }
-}
-
-const series = (index) => `var(--series-${index % 7})`;
-
-// --- Numbers. `null` is a figure that is not known; it must never look like 0. ---
-
-function compact(number) {
-  if (number === null || Number.isNaN(number)) return "–";
-  if (number >= 1e6) return `${+(number / 1e6).toFixed(1)} M`;
-  if (number >= 1e4) return `${+(number / 1e3).toFixed(1)} k`;
-  if (number > 0 && number < 0.1) return "< 0.1";
-  return `${+number.toFixed(number >= 10 ? 0 : 1)}`;
-}
-
-function size(bytes) {
-  if (bytes === null) return "–";
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
-  let unit = 0;
-  while (bytes >= 1024 && unit < units.length - 1) {
-    bytes /= 1024;
-    unit += 1;
-  }
-  return `${bytes >= 10 || unit === 0 ? bytes.toFixed(0) : bytes.toFixed(1)}\u00a0${units[unit]}`;
-}
-
-/** Formats a setting without rounding it: 840 is "14 min", and 90 is "90 s". */
-function duration(seconds) {
-  if (seconds === null) return "–";
-  const [length, unit] = [[86400, "d"], [3600, "h"], [60, "min"]]
-    .find(([length]) => seconds > 0 && seconds % length === 0) ?? [1, "s"];
-  return `${seconds / length} ${unit}`;
-}
-
-const milliseconds = (value) => (value === null ? "–" : `${compact(value)}\u00a0ms`);
-const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
-const clock = (time) => new Date(time).toLocaleTimeString("en-GB");
-
-/** Formats a time in the browser's zone, as 2030-01-31 14:05:09. */
-function moment(time) {
-  return time === null ? "–" : `${new Date(time).toLocaleDateString("sv-SE")} ${clock(time)}`;
-}
-
-// --- Requests ---
-
-/** Longer than a node takes to give up a request. */
-const requestTimeout = 5000;
-
-/** Returns the JSON at `path`, by POST if there is a `body`. An error has the reply's `status`. */
-async function ask(path, body) {
-  // Leaves out a name and password in the page's own address: fetch refuses them.
-  const address = new URL(path, location.origin + location.pathname);
-  const options = { signal: AbortSignal.timeout(requestTimeout), cache: "no-store" };
-  if (body !== undefined) {
-    const headers = { "X-Holdfast": "dashboard", "Content-Type": "text/plain; charset=utf-8" };
-    Object.assign(options, { method: "POST", headers, body });
-  }
-  const answer = await fetch(address, options).catch(() => {
-    throw new Error("the node does not answer");
-  });
-  if (answer.ok) return answer.json();
-  const reason = (await answer.text()).trim().slice(0, 300) || `status ${answer.status}`;
-  throw Object.assign(new Error(reason), { status: answer.status });
 }

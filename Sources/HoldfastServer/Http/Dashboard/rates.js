@@ -8,6 +8,13 @@ const samples = new Map();
 
 /** The first words of the errors by which the cluster, not the client, is at fault. */
 const failureWords = ["UNAVAILABLE", "OVERLOADED", "OOM"];
+/** The first words of the replies that only ask for another step, which the client then takes. */
+const stepWords = [
+  // A library goes to the leader, or sends the script's text.
+  "MOVED", "NOSCRIPT",
+  // `holdfast` logs in only when asked. It also repeats a change until the cluster is ready for it.
+  "NOAUTH", "TRYAGAIN", "NOTLEADER", "INPROGRESS", "NOTCAUGHTUP", "UNKNOWNMEMBER",
+];
 
 /** Returns how much each bucket of a histogram has grown since `earlier`. */
 function since(now, earlier) {
@@ -47,8 +54,8 @@ function ratesBetween(earlier, later) {
   return {
     requests: rate((counters) => total(counters.reads.buckets) + total(counters.writes.buckets)),
     failures: errors((word) => failureWords.includes(word)),
-    // MOVED only directs a client to the leader.
-    otherErrors: errors((word) => !failureWords.includes(word) && word !== "MOVED"),
+    otherErrors: errors((word) => !failureWords.includes(word) && !stepWords.includes(word)),
+    ...Object.fromEntries(stepWords.map((step) => [step, errors((word) => word === step)])),
     read: percentile99(since(now.reads, before.reads)),
     write: percentile99(since(now.writes, before.writes)),
     sync: percentile99(since(now.syncs, before.syncs)),

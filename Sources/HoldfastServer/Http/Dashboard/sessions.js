@@ -1,0 +1,152 @@
+// Finds the sessions and the history of a subject, and ends sessions. An `owner` is `{app, subject}`:
+// equal subjects of two applications are different people.
+
+/** The owner of the listed sessions. */
+let listedOwner = null;
+/** Counts the searches: a late answer to an earlier one must not be shown. */
+let searches = 0;
+/** Whether the latest search has not been answered yet. */
+let isSearching = false;
+/** The count and the owner in the message above the list; `null` if it has none. */
+let listedSummary = null;
+
+/** Names the application only if there is a choice. */
+const ownerText = ({ app, subject }) =>
+  (hasSeveralApplications() || app !== defaultApplication ? `${subject} in ${app}` : subject);
+
+const askSessions = (action, { app }, body) =>
+  ask(`${app === defaultApplication ? "" : `apps/${app}/`}sessions/${action}`, body);
+
+/** Shows enough of a handle to tell a subject's sessions apart. */
+const shortHandle = (handle) => (handle ? element("code", `…${handle.slice(-6)}`, { title: handle }) : "");
+
+/** Asks first: an update may have moved the row just before the click. */
+const endButton = (id, owner, handle) => button("End", (pressed) => {
+  const question = `End the session ${shortHandle(handle).textContent} of ${ownerText(owner)}?`;
+  if (confirm(question)) endSessions(pressed, id, owner, handle);
+}, { class: "danger" });
+
+const sessionHeads = ["Logged in", "Last used", "Login from", "Last place", "Agent", "Device", "Policy", "Session", ""];
+const sessionTable = new PagedTable("sessions", sessionHeads, (session) => [
+  moment(session["logged-in-at"]), moment(session["last-used-at"]), session.ip,
+  session["last-place"] ? withDetail(session["last-place"], session["last-ip"]) : session["last-ip"],
+  session.agent, session.device, session.policy, shortHandle(session.handle),
+  endButton("found", listedOwner, session.handle),
+]);
+
+const historyHeads = ["Time", "Event", "Session", "Details", "By", "Address"];
+const historyTable = new PagedTable("history", historyHeads, (event) => [
+  moment(event.at), event.kind, shortHandle(event.handle), event.reason, event.by, event.ip,
+]);
+
+function showOutcome(text, isFailure = false, id = "found") {
+  byId(id).className = isFailure ? "bad" : "";
+  setText(id, text);
+}
+
+function clearSubject() {
+  listedSummary = null;
+  sessionTable.show([]);
+  historyTable.show([]);
+  byId("end-all").hidden = byId("past").hidden = true;
+}
+
+/** Removes the search and its results, and ignores a reply that is under way. */
+function closeSearch() {
+  clearSubject();
+  searches += 1;
+  isSearching = false;
+  listedOwner = null;
+  showOutcome("");
+}
+
+function find(owner) {
+  // No sessions of the previous subject may be left that could be ended.
+  closeSearch();
+  // The name becomes a part of a path, where ".." would lead to the default application.
+  if (!/^[a-z0-9][a-z0-9_-]*$/.test(owner.app)) {
+    return showOutcome("The application in the page's address is not a valid name.", true);
+  }
+  listedOwner = owner;
+  byId("subject").value = owner.subject;
+  offerApplications(owner.app);
+  showOutcome("Searching …");
+  return loadSubject();
+}
+
+/** Fills the choice of applications. It has `chosen` even while the cluster's list is unknown. */
+function offerApplications(chosen = byId("application").value) {
+  const select = byId("application");
+  const names = [...new Set([...applicationNames, chosen])].filter(Boolean);
+  // New options would close the open list.
+  if (names.join() !== [...select.options].map((option) => option.value).join()) {
+    select.replaceChildren(...names.map((name) => element("option", name)));
+  }
+  select.value = chosen || defaultApplication;
+  select.parentElement.hidden = names.length < 2;
+}
+
+function refreshSubject() {
+  if (listedOwner !== null && !isSearching) loadSubject();
+}
+
+/** Updates the sessions and the history. `done` describes the change that precedes this search. */
+async function loadSubject(done = "") {
+  searches += 1;
+  isSearching = true;
+  const [owner, search] = [listedOwner, searches];
+  const [list, past] = await Promise.allSettled(
+    ["list", "history"].map((action) => askSessions(action, owner, owner.subject)));
+  if (search !== searches) return;
+  isSearching = false;
+  if (list.reason) {
+    clearSubject();
+    // A refused search is not repeated.
+    if (list.reason.status < 500) listedOwner = null;
+    const effect = done ? "" : " A search changes no session.";
+    return showOutcome(`${done}The search failed: ${list.reason.message}.${effect}`, true);
+  }
+  const found = list.value.sort((a, b) => b["logged-in-at"] - a["logged-in-at"]);
+  sessionTable.show(found);
+  // The outcome of a button stays until the list changes.
+  const summary = `${counted(found.length, "session")} of ${ownerText(owner)}`;
+  if (done || summary !== listedSummary) showOutcome(done + summary);
+  listedSummary = summary;
+  byId("end-all").textContent = `End all ${found.length}`;
+  byId("end-all").hidden = found.length < 2;
+  historyTable.update(past.value?.events ?? []);
+  setText("history-title", `History of ${ownerText(owner)}`);
+  const note = historyTable.items.length === 0 ? noEvents : "";
+  setText("history-note", past.reason ? `Unknown: ${past.reason.message}.` : note);
+  byId("past").hidden = false;
+}
+
+/** Ends a session, or without a `handle` all of `owner`. The element `id` gets the outcome. */
+async function endSessions(pressed, id, owner, handle) {
+  pressed.disabled = true;
+  try {
+    const count = await (handle ? askSessions("end", owner, handle) : askSessions("end-all", owner, owner.subject));
+    const done = count === 0 ? "Nothing was left to end. " : `Ended ${counted(count, "session")}. `;
+    if (id !== "found") showOutcome(done, false, id);
+    const isListed = owner.app === listedOwner?.app && owner.subject === listedOwner.subject;
+    await Promise.all([refreshEvents(), isListed && loadSubject(done)]);
+  } catch (error) {
+    const isRefused = error.status < 500 || error.message.includes("nothing was done");
+    const advice = "Find the subject again to see what is left.";
+    showOutcome(isRefused
+      ? `No session of ${ownerText(owner)} was ended: ${error.message}.`
+      : `Ending sessions of ${ownerText(owner)} was not confirmed: ${error.message}. ${advice}`, true, id);
+    // On a phone the message may be far above the button.
+    byId(id).scrollIntoView({ block: "nearest" });
+  }
+  pressed.disabled = false;
+}
+
+byId("end-all").addEventListener("click", ({ target }) => {
+  if (confirm(`End all sessions of ${ownerText(listedOwner)}?`)) endSessions(target, "found", listedOwner);
+});
+
+byId("find").addEventListener("submit", (event) => {
+  event.preventDefault();
+  go(searchAddress({ app: byId("application").value, subject: byId("subject").value }));
+});
