@@ -13,6 +13,12 @@ package struct UserLoad: Sendable {
 
         package init() {}
 
+        package mutating func add(_ microseconds: UInt64, isError: Bool) {
+            requests &+= 1
+            self.microseconds &+= microseconds
+            if isError { errors &+= 1 }
+        }
+
         package static func += (left: inout Counts, right: Counts) {
             left.requests &+= right.requests
             left.errors &+= right.errors
@@ -46,10 +52,10 @@ package struct UserLoad: Sendable {
             + "usec=\(counts.microseconds),name=\(user)"
     }
 
-    private init?(line: Substring) {
-        let parts = line.utf8.split(separator: UInt8(ascii: ","), maxSplits: 4)
+    private init?(line: ArraySlice<UInt8>) {
+        let parts = line.split(separator: UInt8(ascii: ","), maxSplits: 4)
         let values = parts.map {
-            String(Substring($0.drop { $0 != UInt8(ascii: "=") }.dropFirst()))
+            String(decoding: $0.drop { $0 != UInt8(ascii: "=") }.dropFirst(), as: UTF8.self)
         }
         guard values.count == 5, let requests = UInt64(values[1]), let errors = UInt64(values[2]),
             let microseconds = UInt64(values[3])
@@ -69,7 +75,6 @@ package struct UserLoad: Sendable {
                 using: encryption
             )
         else { return nil }
-        return String(decoding: text, as: UTF8.self).split(whereSeparator: \.isNewline)
-            .compactMap(UserLoad.init(line:))
+        return text.split(whereSeparator: "\r\n".utf8.contains).compactMap(UserLoad.init(line:))
     }
 }

@@ -39,7 +39,7 @@ package struct BackupDirectory {
     }
 
     init(_ path: String, cluster: String, at now: Date) {
-        self.path = path.hasSuffix("/") ? path : path + "/"
+        self.path = path.utf8.last == UInt8(ascii: "/") ? path : path + "/"
         self.cluster = cluster
         self.now = now
     }

@@ -178,9 +178,11 @@ package struct EndedSessions: Hashable, Sendable {
     /// Returns the time from which a list that begins with these bytes has all events of `cluster`;
     /// `nil` unless its first line is a complete header of that cluster.
     static func start(of beginning: [UInt8], in cluster: String) -> CreationTime? {
-        let newline = UInt8(ascii: "\n")
-        let line = beginning.drop { $0 == newline }.prefix { $0 != newline }
-        let words = String(decoding: line, as: UTF8.self).split(separator: " ").map(String.init)
+        let lineEnds = "\r\n".utf8
+        let line = beginning.drop(while: lineEnds.contains).prefix { !lineEnds.contains($0) }
+        let words = line.split(separator: UInt8(ascii: " ")).map {
+            String(decoding: $0, as: UTF8.self)
+        }
         guard line.endIndex < beginning.count, words.starts(with: ["#", "cluster", cluster]) else {
             return nil
         }

@@ -97,7 +97,11 @@ package final class NodeView {
     }
 
     package func reader(for id: ApplicationID) -> RequestReader {
-        guard id != .default else { return reader }
+        id == .default ? reader : reader(forOther: id)
+    }
+
+    @inline(never)
+    private func reader(forOther id: ApplicationID) -> RequestReader {
         if readers.isEmpty { readers = Array(repeating: nil, count: ApplicationID.count) }
         if let known = readers[id.index] { return known }
         let new = reader.reader(for: id, in: applications)

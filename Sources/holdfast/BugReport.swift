@@ -83,16 +83,15 @@ struct ReportCommand: AsyncParsableCommand {
             ]
         }
         let fields = ReplyFields(reply)
-        let samples = (fields.text("metrics") ?? "").split(separator: "\n").filter {
-            $0.first != "#"
-        }
+        let samples = (fields.text("metrics") ?? "").utf8.split(separator: UInt8(ascii: "\n"))
+            .filter { $0.first != UInt8(ascii: "#") }
         var warnings: [JSON] = []
         if case .array(let items)? = fields["warnings"] {
             warnings = items.map { object($0, nested: "details") }
         }
         return [
             "settings": object(fields["settings"] ?? .null), "warnings": .list(warnings),
-            "metrics": .list(samples.map { .text(String($0)) }),
+            "metrics": .list(samples.map { .text(String(decoding: $0, as: UTF8.self)) }),
         ]
     }
 

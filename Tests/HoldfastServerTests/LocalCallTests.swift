@@ -9,6 +9,7 @@ import NIOCore
 import NIOEmbedded
 import RaftCore
 import StateMachine
+import Synchronization
 import TestKit
 import Testing
 
@@ -60,7 +61,7 @@ struct LocalCallTests {
     @Test("a late write of a client that has left reaches no group")
     func givenUp() {
         let caller = Caller()
-        caller.hasLeft.withLockedValue { $0 = true }
+        caller.socket.hasInputEnded.store(true, ordering: .releasing)
         #expect(call("SET a 1", answer: .ok, for: caller)?.asError?.code == "UNAVAILABLE")
         #expect(bench.submitted.isEmpty)
     }

@@ -8,7 +8,6 @@ import ClusterConfig
 import ClusterStatus
 import Commands
 import HoldfastWire
-import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Requests
@@ -64,39 +63,6 @@ final class LocalClient: Sendable {
     }
 }
 
-/// The HTTP client for which a call runs.
-struct Caller: Sendable {
-    /// When the last bytes of its request were read.
-    var sentAt = Instant.zero
-    var address: SocketAddress?
-    /// Becomes `true` when it closes its side of the connection.
-    let hasLeft = NIOLockedValueBox(false)
-}
-
-/// The user for whom a call runs, and the application in which.
-struct HttpSender: Sendable {
-    private static let anonymous = ArraySlice("default".utf8)
-
-    /// `nil` if the request has needed no login.
-    var user: User?
-    var application = ApplicationID.default
-
-    init(_ user: User? = nil) { (self.user, application) = (user, user?.application ?? .default) }
-
-    fileprivate var name: ArraySlice<UInt8> { user?.name ?? Self.anonymous }
-
-    /// Enters the application that a request names. Returns the problem if it cannot.
-    mutating func choose(_ name: String, at node: NodeContext) -> String? {
-        let id = node.users.applications.id(named: name.utf8)
-        guard id == application || user?.role.allows(.admin) != false else {
-            return "the user does not belong to the application '\(name)'"
-        }
-        guard let id else { return "there is no application '\(name)'; see 'holdfast apps list'" }
-        application = id
-        return nil
-    }
-}
-
 /// One call, on its reactor.
 final class LocalCall: DispatchClient, TurnTaker {
     typealias Outcome = Result<RESPValue, ProbeError>
@@ -132,13 +98,13 @@ final class LocalCall: DispatchClient, TurnTaker {
         let state = ClientState(ClientOrigin(port: .standalone), reactor.view, reactor)
         state.identity = .cluster
         state.enter(sender.application)
-        activity.httpUser = sender.name
+        activity.http = sender
         dispatcher = Dispatcher(state, bounds: reactor.limits.forPipeline)
         dispatcher.open(for: self)
         if reactor.isStopped { close() } else { tick() }
     }
 
-    var hasInputEnded: Bool { caller?.hasLeft.withLockedValue { $0 } == true }
+    var hasInputEnded: Bool { caller?.socket.hasInputEnded.load(ordering: .acquiring) == true }
     var isReading: Bool { true }
     var unstartedInput: Dispatcher.UnstartedInput { .requests }
 
@@ -240,7 +206,7 @@ final class LocalCall: DispatchClient, TurnTaker {
             reply,
             of: dispatcher.state,
             &activity,
-            at: (caller?.address).endpoint
+            at: (caller?.socket.address).endpoint
         )
     }
 

@@ -16,8 +16,8 @@ import StateMachine
 struct ClientActivity {
     /// Its position in `ReactorMeter.Counts.users`; `nil` until it is needed, and after a login.
     var account: Int?
-    /// The user of an HTTP request, whose call runs with the rights of a node.
-    var httpUser: ArraySlice<UInt8>?
+    /// The sender of an HTTP request, whose call runs with the rights of a node.
+    var http: HttpSender?
     /// The last answered request's index in the command table, and its arrival.
     fileprivate(set) var last: (command: Int, at: Instant)?
 }
@@ -32,6 +32,8 @@ final class RequestStatistics {
     /// The tick of the last request that went to the slow log.
     private var lastSlowTick: Int?
     private var accounts: [ReactorMeter.Account: Int] = [:]
+    /// Each HTTP request asks for its position, and most come from the same user.
+    private var lastAccount: (account: ReactorMeter.Account, position: Int)?
 
     init(_ node: NodeContext, _ meter: ReactorMeter, _ view: NodeView) {
         self.node = node
@@ -57,7 +59,9 @@ final class RequestStatistics {
             return
         }
         let microseconds = MonotonicClock.now().microseconds(since: request.arrival)
-        var user: ArraySlice<UInt8> { activity.httpUser ?? client.shownUser[...] }
+        var user: ArraySlice<UInt8> {
+            activity.http.map { $0.name ?? anonymousName[...] } ?? client.shownUser[...]
+        }
         let account =
             activity.account ?? position(of: .init(user: user, application: client.application))
         activity.account = account
@@ -82,7 +86,7 @@ final class RequestStatistics {
                 slot: request.slot,
                 requestBytes: request.frame.byteCount,
                 clientAddress: endpoint(),
-                clientName: activity.httpUser == nil ? client.name : Array("http".utf8),
+                clientName: activity.http == nil ? client.name : Array("http".utf8),
                 user: user,
                 application: client.application
             )
@@ -90,7 +94,13 @@ final class RequestStatistics {
     }
 
     private func position(of account: ReactorMeter.Account) -> Int {
-        if let known = accounts[account] { return known }
+        if let lastAccount, lastAccount.account == account { return lastAccount.position }
+        let position = accounts[account] ?? add(account)
+        lastAccount = (account, position)
+        return position
+    }
+
+    private func add(_ account: ReactorMeter.Account) -> Int {
         let kept =
             accounts.count < Self.accountsMax
             ? account : .init(user: ArraySlice("(others)".utf8), application: account.application)
@@ -157,9 +167,11 @@ final class RequestStatistics {
     }
 }
 
+/// As in Redis, a client without a login is `default`.
+private let anonymousName = Array("default".utf8)
+
 extension ClientState {
-    /// As in Redis, a client without a login is `default`.
-    var shownUser: [UInt8] { isAnonymous ? Array("default".utf8) : userName }
+    var shownUser: [UInt8] { isAnonymous ? anonymousName : userName }
 }
 
 extension Operation {

@@ -15,10 +15,8 @@ extension NodeContext {
         return known.isEmpty ? configuration.nodes : known
     }
 
-    /// Describes this node, the other dashboards, and the rights of `user`, who is `nil` if the
-    /// cluster has no users.
-    func viewerJSON(_ user: User?) -> JSON {
-        let isOperator = user?.role.allows(.admin)
+    /// Describes this node, the other dashboards, and the rights of the user.
+    func viewerJSON(isOperator: Bool) -> JSON {
         // Only the configuration has HTTP ports.
         let others = configuration.nodes.compactMap { node -> JSON? in
             guard node.id != id, let port = node.httpPort else { return nil }
@@ -28,7 +26,7 @@ extension NodeContext {
         let configured = diagnosis.withLockedValue { $0 }?.reloader?.nodes ?? configuration.nodes
         let zones = configured.compactMap { node in node.zone.map { (node.name, JSON.text($0)) } }
         return [
-            "node": .text(localNode.name), "isOperator": .flag(isOperator ?? true),
+            "node": .text(localNode.name), "isOperator": .flag(isOperator),
             "others": .list(others), "zones": .object(zones),
         ]
     }

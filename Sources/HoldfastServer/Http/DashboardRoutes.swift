@@ -48,17 +48,17 @@ struct DashboardRoutes {
         }
         let node = observed.context
         let access: Access = request.path == "/dashboard/events" ? .admin : .monitor
-        let user: User?
+        let isOperator: Bool
         switch await HttpLogin(node).check(request, access) {
         case .refused(let reply): return reply
-        case .accepted(let sender): user = sender.user
+        case .accepted(let sender): isOperator = sender.isUnrestricted
         }
         switch request.path {
         case "/metrics": return HttpReply(Metrics(of: node, server).text, type: Metrics.type)
         case "/status": return json(node.report().json)
         case "/cluster": return json(await observed.cluster.value().json)
         case "/": return Dashboard.page
-        case "/dashboard/viewer": return json(node.viewerJSON(user))
+        case "/dashboard/viewer": return json(node.viewerJSON(isOperator: isOperator))
         case "/dashboard/history": return json(await node.historyJSON())
         case "/dashboard/events":
             return HttpReply(await observed.events.value(), type: "application/json")
@@ -93,7 +93,7 @@ struct DashboardRoutes {
         case .refused(let reply): return reply
         case .accepted(let accepted): sender = accepted
         }
-        let name = sender.user.map { String(decoding: $0.name, as: UTF8.self) } ?? "dashboard"
+        let name = sender.name.map { String(decoding: $0, as: UTF8.self) } ?? "dashboard"
         let auditArguments = ["REASON", "ended by an operator", "BY", name]
         let arguments: [String]
         switch request.path {

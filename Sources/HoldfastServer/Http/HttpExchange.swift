@@ -24,13 +24,13 @@ final class HttpExchange: Sendable {
 
     /// `deliver` gets the reply once, on `loop`.
     init(
-        _ request: HttpRequest,
+        _ request: consuming HttpRequest,
         at server: HttpServer,
         on loop: any EventLoop,
         deliver: @escaping @Sendable (HttpReply) -> Void
     ) {
-        self.request =
-            request.path.utf8.starts(with: "/apps/".utf8) ? request.withoutApplication : request
+        if request.path.utf8.starts(with: "/apps/".utf8) { request.takeApplicationFromPath() }
+        self.request = request
         self.server = server
         self.loop = loop
         self.deliver = deliver
@@ -119,7 +119,7 @@ final class HttpExchange: Sendable {
 
 extension HttpRequest {
     /// Moves `/apps/NAME` from the path to `application`. Any other path stays, and is unknown.
-    fileprivate var withoutApplication: HttpRequest {
+    fileprivate mutating func takeApplicationFromPath() {
         let parts = path.utf8.split(
             separator: UInt8(ascii: "/"),
             maxSplits: 4,
@@ -127,11 +127,9 @@ extension HttpRequest {
         )
         guard parts.count == 5, Application.isName(parts[2]),
             ["auth", "v1", "sessions"].contains(String(Substring(parts[3])))
-        else { return self }
-        var request = self
-        request.application = String(Substring(parts[2]))
-        request.path = String(path[parts[2].endIndex...])
-        return request
+        else { return }
+        application = String(Substring(parts[2]))
+        path = String(path[parts[2].endIndex...])
     }
 
     /// Returns a 405 reply unless the request uses one of `methods`.

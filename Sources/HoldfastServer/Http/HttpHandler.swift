@@ -2,10 +2,10 @@
 // client that does not read makes the node hold one reply, and a few kilobytes of earlier ones.
 
 import ClusterConfig
-import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import SessionAPI
+import Synchronization
 
 final class HttpHandler: ChannelInboundHandler, TurnTaker {
     typealias InboundIn = ByteBuffer
@@ -39,9 +39,9 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     private var hasFailed = false
     /// Whether the client has closed its sending side. It may still want its replies.
     private var hasInputEnded = false {
-        didSet { caller.hasLeft.withLockedValue { $0 = true } }
+        didSet { caller.socket.hasInputEnded.store(true, ordering: .releasing) }
     }
-    private var caller = Caller()
+    private var caller: Caller
     /// Whether the last read has ended and the next one has not been requested.
     private var needsRead = true
     /// The bytes since the last write that has reported its end, which costs too much for each.
@@ -54,7 +54,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
         socket = channel.pipeline.syncOperations
         connection = HttpConnection(channel, at: MonotonicClock.now())
         address = channel.remoteAddress?.ipAddress ?? ""
-        caller.address = channel.remoteAddress
+        caller = Caller(at: channel.remoteAddress)
         isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", address)
     }
 

@@ -65,14 +65,15 @@ struct HttpLogin {
         on loop: any EventLoop,
         done: @escaping @Sendable (Decision) -> Void
     ) {
+        let (rule, hasUsers) = (node.users.rule, node.users.isLoginRequired)
         let error = Self.outdatedUsersError(
-            rule: node.users.rule,
+            rule: rule,
             access: access,
-            isRemoteWithoutUsers: !node.users.isLoginRequired && !request.isLocal
+            isRemoteWithoutUsers: !hasUsers && !request.isLocal
         )
         if let error { return done(.refused(HttpReply(.serviceUnavailable, error + "\n"))) }
-        guard node.users.isLoginRequired else {
-            return done(choose(request.application, after: checkWithoutUsers(request, access)))
+        guard hasUsers else {
+            return done(checkWithoutUsers(request, access, rule))
         }
         let readings = Self.readings(of: request, from: source, node.users)
         guard !readings.isEmpty else { return done(Self.challenge) }
@@ -80,7 +81,7 @@ struct HttpLogin {
             [address = request.address, application = request.application] outcome in
             switch outcome {
             case .accepted(let user):
-                done(choose(application, after: checkRole(of: user, address, access)))
+                done(refusal(of: user, address, access) ?? admit(HttpSender(user), to: application))
             case .refused:
                 node.recordDenial(.loginRefused, from: address)
                 done(Self.challenge)
@@ -90,12 +91,12 @@ struct HttpLogin {
         }
     }
 
-    private func choose(_ application: String?, after decision: Decision) -> Decision {
-        guard let application, case .accepted(var sender) = decision else { return decision }
-        return sender.choose(application, at: node).map {
-            .refused(HttpReply(.forbidden, $0 + "\n"))
+    private func admit(_ sender: HttpSender, to application: String?) -> Decision {
+        var sender = sender
+        if let application, let problem = sender.choose(application, at: node) {
+            return .refused(HttpReply(.forbidden, problem + "\n"))
         }
-            ?? .accepted(sender)
+        return .accepted(sender)
     }
 
     static func readings(of request: HttpRequest, from source: Source, _ users: UserDirectory)
@@ -139,14 +140,17 @@ struct HttpLogin {
         }
     }
 
-    private func checkWithoutUsers(_ request: HttpRequest, _ access: Access) -> Decision {
+    private func checkWithoutUsers(_ request: HttpRequest, _ access: Access, _ rule: LoginRule)
+        -> Decision
+    {
         // Prevents DNS rebinding: a foreign page can make its own name resolve to this host, and
         // then send the dashboard's requests.
         guard access != .admin || isForThisNode(request) else {
             return .refused(HttpReply(.forbidden, "open the page by the node's address\n"))
         }
-        let isLocalOnly = node.users.rule != .notNeeded
-        if request.isLocal || !isLocalOnly { return .accepted(HttpSender()) }
+        if request.isLocal || rule == .notNeeded {
+            return admit(HttpSender(), to: request.application)
+        }
         return .refused(
             HttpReply(
                 .forbidden,
@@ -174,14 +178,10 @@ struct HttpLogin {
         }
     }
 
-    private func checkRole(of user: User, _ address: String, _ access: Access) -> Decision {
-        guard user.role.allows(access) else {
-            node.recordDenial(.commandRefused, by: user.name, from: address)
-            return .refused(
-                HttpReply(.forbidden, "the role '\(user.role.name)' does not allow this\n")
-            )
-        }
-        return .accepted(HttpSender(user))
+    private func refusal(of user: User, _ address: String, _ access: Access) -> Decision? {
+        guard !user.role.allows(access) else { return nil }
+        node.recordDenial(.commandRefused, by: user.name, from: address)
+        return .refused(HttpReply(.forbidden, "the role '\(user.role.name)' does not allow this\n"))
     }
 
     /// Whether the browser opened the page by an IP address or by one of the node's names.

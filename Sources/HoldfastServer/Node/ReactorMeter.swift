@@ -84,13 +84,11 @@ final class ReactorMeter: Sendable {
     ) {
         counts.withLockedValue { counts in
             counts.answered += 1
-            // A request before the login has no user, and a redirection is no fault.
-            if error != "NOAUTH" {
-                counts.users[account].counts.requests &+= 1
-                counts.users[account].counts.microseconds &+= microseconds
-                if error != nil, error != "MOVED" { counts.users[account].counts.errors &+= 1 }
-            }
             if let error {
+                // A request before the login has no user, and a redirection is no fault.
+                if error != "NOAUTH" {
+                    counts.users[account].counts.add(microseconds, isError: error != "MOVED")
+                }
                 Self.countError(error, in: &counts)
                 if Self.rejectionWords.contains(error) {
                     // The command was not executed, so its time would distort the latencies.
@@ -98,6 +96,8 @@ final class ReactorMeter: Sendable {
                     return
                 }
                 counts.commands[command].failures += 1
+            } else {
+                counts.users[account].counts.add(microseconds, isError: false)
             }
             counts.commands[command].latency.add(microseconds: microseconds)
             switch kind {

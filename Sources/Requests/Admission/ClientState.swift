@@ -168,7 +168,7 @@ package final class ClientState {
         do throws(ErrorReply) {
             let isClusterPort = origin.port == .cluster
             let envelope = isClusterPort && isFromNode ? try Envelope(opening: &frame) : nil
-            let reader = envelope.map(self.reader.reader) ?? self.reader
+            let reader = envelope.map { self.reader.reader(for: $0) } ?? self.reader
             let command = try reader.command(frame)
             guard isClusterPort || !command.access.requiresClusterPort else {
                 return refuse(.wrongPort)

@@ -94,6 +94,23 @@ def wait_for_logouts(vault: Machine) -> None:
     wait_for("the list of logouts", is_complete)
 
 
+def end_day(vault: Machine) -> None:
+    """Lets the time of the list's unit run out, and waits for its next run."""
+    before = vault.unit("MainPID", "holdfast-logouts")
+    vault.run("systemctl", "kill", "--kill-who=main", "--signal=ALRM", "holdfast-logouts")
+    wait_for("the list's next run", lambda: vault.unit("MainPID", "holdfast-logouts") not in ("0", before))
+
+
+def purge(vault: Machine) -> None:
+    vault.run("systemctl", "start", "holdfast-backup.timer")
+    output = vault.run("apt-get", "purge", "-y", "holdfast")
+    expect(BACKUPS in output and bool(backups(vault)), "'purge' must keep the backups, and say so")
+    expect(vault.unit("MainPID", "holdfast-logouts") == "0", "the list's unit still runs after 'purge'")
+    expect(vault.unit("ActiveState", "holdfast-backup.timer") == "inactive", "the timer is active after 'purge'")
+    left = [file.name for folder in (vault.tree / "etc/systemd/system").glob("*.wants") for file in folder.iterdir()]
+    expect(not any(name.startswith("holdfast") for name in left), f"'purge' leaves units enabled: {left}")
+
+
 def check_retention(vault: Machine, foreign: Path) -> None:
     expect(vault.unit("Result", "holdfast-backup") == "success", "the last backup failed")
     expect(len(backups(vault)) == KEEP, f"{len(backups(vault))} backups are kept, not {KEEP}")
@@ -159,6 +176,9 @@ def check(paths: Paths) -> str:
         vault.run("systemctl", "kill", "--signal=KILL", "holdfast-logouts")
         log_out(application, first.host.address, ended)
         wait_for_logouts(vault)
+        end_day(vault)
+        log_out(application, first.host.address, ended)
+        wait_for_logouts(vault)
 
         lose_disks(cluster, vault)
         recover(cluster, vault, keys)
@@ -170,4 +190,5 @@ def check(paths: Paths) -> str:
         stop_timer(vault)
         report = json.loads(first.run("holdfast", "verify", first.upload(backups(vault)[-1]), "--json"))
         expect(report["sessions"] == len(application.sessions), f"the new cluster's backup has {report['sessions']} sessions")
+        purge(vault)
     return f"timer and retention; all disks lost: {len(application.sessions)} sessions return, {len(ended)} logouts stay"
