@@ -16,10 +16,7 @@ package struct ClusterStatus: Sendable {
     /// The status for a bug report.
     package var withoutClientAddresses: ClusterStatus {
         var status = self
-        for index in nodes.indices {
-            status.nodes[index].unknownIDs.byAddress = []
-            status.nodes[index].denials.byAddress = []
-        }
+        status.nodes = nodes.map(\.withoutClientAddresses)
         return status
     }
 

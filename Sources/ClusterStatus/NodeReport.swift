@@ -159,6 +159,13 @@ package struct NodeReport: Sendable {
 // MARK: INFO
 
 extension NodeReport {
+    package var withoutClientAddresses: NodeReport {
+        var report = self
+        report.unknownIDs.byAddress = []
+        report.denials.byAddress = []
+        return report
+    }
+
     /// The lines of the section `Holdfast`.
     package var holdfastLines: [String] {
         var lines = [

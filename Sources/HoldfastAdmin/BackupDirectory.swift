@@ -44,6 +44,13 @@ package struct BackupDirectory {
         self.now = now
     }
 
+    /// Whether a directory has backups, and no log of a node.
+    package static func holdsOnlyBackups(_ path: String) -> Bool {
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+        return !names.contains("log.db")
+            && names.contains { $0.utf8.suffix(5).elementsEqual(".hfbk".utf8) }
+    }
+
     /// The path for the new backup.
     package var newBackup: String { path + name(at: now) }
 

@@ -6,6 +6,7 @@
 //     # cluster ID                   a run begins, with all events that the cluster ever had
 //     # cluster ID since TIME        a run begins; events before TIME are missing
 //     # cluster ID continued TIME    a run resumes an earlier run, whose lines must be above
+//     # follows N handles            after a header: so many lines with handles must be above
 //     # complete until TIME          the run has written all that ended before TIME
 //     # ...                          a comment
 //
@@ -35,6 +36,14 @@ package struct EndedSessions: Hashable, Sendable {
     private var clusters: Set<String> = []
     /// The latest time before which events may be missing.
     private var latestStart: Start?
+    /// The latest line `lost` whose time is known. It does no harm to a later backup.
+    private var latestLoss: Start?
+    /// The last header with a time.
+    private var header: Start?
+    /// The last line `# follows` directly after such a header.
+    private var countLine: Int?
+    /// The handles that the writer has counted up to this line.
+    private var handleCount = 0
     /// The cluster of the run that is being parsed.
     private var currentCluster: String?
     /// The time of the latest `# complete until` line of each cluster.
@@ -101,7 +110,10 @@ package struct EndedSessions: Hashable, Sendable {
                 readComment(words, number)
                 continue
             }
-            guard first.lowercased() != "lost" else { throw .lost(line: number) }
+            guard first.lowercased() != "lost" else {
+                try readLoss(number)
+                continue
+            }
             // This line may repeat earlier partial lines in full.
             fragments.removeAll { normalizedLine.hasPrefix($0.text) }
             do throws(Problem) {
@@ -110,13 +122,14 @@ package struct EndedSessions: Hashable, Sendable {
                 }
                 let wasRotated = try Self.isRotated(words.dropFirst(), number)
                 ids.append(ID(handle: handle, wasRotated: wasRotated))
+                handleCount &+= 1
             } catch {
                 guard error.mayBeFragment, fragments.count < Self.fragmentsMax else { throw error }
                 fragments.append(Fragment(text: normalizedLine, problem: error))
             }
         }
         if let fragment = fragments.first ?? partialHeader { throw fragment.problem }
-        guard !ids.isEmpty else { throw .empty }
+        guard !ids.isEmpty else { throw latestLoss.map { .lost(line: $0.line) } ?? .empty }
     }
 
     /// Returns whether the words after a handle say that it was rotated. Throws if the line has a
@@ -148,8 +161,32 @@ package struct EndedSessions: Hashable, Sendable {
         return words.count != 5 || CreationTime(String(words[4])) == nil
     }
 
-    /// Records `# cluster` and `# complete until` lines; ignores other comments.
+    /// A writer that counts its handles also writes a header with the time before each loss.
+    private mutating func readLoss(_ line: Int) throws(Problem) {
+        guard let header, countLine == line - 1 else { throw .lost(line: line) }
+        if let latestLoss, latestLoss.time > header.time { return }
+        latestLoss = Start(line: line, time: header.time)
+    }
+
+    private mutating func readCount(_ count: Int, _ line: Int) {
+        defer { handleCount = count }
+        guard let header, header.line == line - 1 else { return }
+        countLine = line
+        if count > handleCount { noteGap(before: header) }
+    }
+
+    private mutating func noteGap(before start: Start) {
+        if let latestStart, latestStart.time >= start.time { return }
+        latestStart = start
+    }
+
+    /// Records the comments of `session events`, and ignores others.
     private mutating func readComment(_ words: [Substring], _ line: Int) {
+        if words.count == 4, words == ["#", "follows", words[2], "handles"],
+            let count = Int(words[2])
+        {
+            return readCount(count, line)
+        }
         if words.dropLast() == ["#", "complete", "until"], let cluster = currentCluster,
             let time = CreationTime(String(words[3]))
         {
@@ -158,13 +195,14 @@ package struct EndedSessions: Hashable, Sendable {
         guard words.count >= 3, words[0] == "#", words[1] == "cluster" else { return }
         currentCluster = words[2].lowercased()
         let isFirst = clusters.insert(words[2].lowercased()).inserted
-        // A `continued` run leaves a gap only if no earlier run of its cluster is above it.
-        guard words.count == 5, let time = CreationTime(String(words[4])),
-            words[3] == Start.Kind.new.rawValue || isFirst
-        else { return }
-        if let latestStart, latestStart.time >= time { return }
-        latestStart = Start(line: line, time: time)
+        guard words.count == 5, let time = CreationTime(String(words[4])) else { return }
+        let start = Start(line: line, time: time)
+        header = start
+        if words[3] == Start.Kind.new.rawValue || isFirst { noteGap(before: start) }
     }
+
+    /// Returns the line after a header, by which a missing part of the list is noticed.
+    package static func countComment(_ count: Int) -> String { "# follows \(count) handles" }
 
     /// Returns the first line that `session events --handles` writes. `start` is `nil` if no
     /// earlier event is missing.
@@ -200,9 +238,11 @@ package struct EndedSessions: Hashable, Sendable {
     /// does not say, as a list of an application or of an earlier release.
     package func completeUntil(in cluster: String) -> CreationTime? { completeTimes[cluster] }
 
-    /// Throws if the list cannot be from `cluster`, or begins after the backup was taken.
+    /// Throws if the list cannot be from `cluster`, or has a gap after the backup was taken.
     func check(cluster: String, taken: CreationTime) throws(Problem) {
         guard clusters.isEmpty || clusters.contains(cluster) else { throw .otherCluster(cluster) }
+        // Within the second of the backup, the order is unknown.
+        if let latestLoss, latestLoss.time >= taken { throw .lost(line: latestLoss.line) }
         if let latestStart, latestStart.time > taken {
             throw .startsLate(line: latestStart.line, latestStart.time, taken: taken)
         }
@@ -249,8 +289,8 @@ extension EndedSessions.Problem: CustomStringConvertible {
             "it is the list of another cluster; the backup is from cluster \(cluster)"
         case .startsLate(let line, let start, let taken):
             "line \(line) says that the list starts again at \(start), but the backup was taken "
-                + "at \(taken): sessions that ended in between would become valid again. Add an "
-                + "earlier list, or use --end-all; or remove the line to accept that. A backup "
+                + "at \(taken): sessions that ended in between would become valid again. Add the "
+                + "missing part, or use --end-all; or remove the line to accept that. A backup "
                 + "made with --from has the time of its least recently written group, which may "
                 + "only have been idle"
         }

@@ -43,13 +43,13 @@ struct AppSettings: ParsableArguments {
     }
 
     /// Makes the change, and shows the application.
-    fileprivate func send(_ verb: String, _ options: UserOptions) async {
+    fileprivate func send(_ verb: String, _ options: UserOptions, isForced: Bool = false) async {
         var arguments = ["APPS", verb, name]
         if let databases { arguments += ["DATABASES", databases] }
         if let size = maxMemory.flatMap(ByteSize.init) {
             arguments += ["MAXMEMORY", "\(size.bytes)"]
         }
-        let cluster = await options.change(arguments)
+        let cluster = await options.change(arguments + (isForced ? ["FORCE"] : []))
         let changed = await cluster.apps().filter { $0.name == name }
         printOutput(options.json ? changed.map(\.json.encoded) : ListedApp.table(changed))
     }
@@ -76,12 +76,15 @@ struct AppsSet: AsyncParsableCommand {
     @OptionGroup var options: UserOptions
     @OptionGroup var settings: AppSettings
 
+    @Flag(help: "Also reorder databases that have keys, or return them with these to 'default'.")
+    var force = false
+
     func validate() throws {
         guard settings.databases == nil, settings.maxMemory == nil else { return }
         throw ValidationError("give --databases or --max-memory")
     }
 
-    func run() async { await settings.send("SET", options) }
+    func run() async { await settings.send("SET", options, isForced: force) }
 }
 
 struct AppsList: AsyncParsableCommand {
@@ -103,7 +106,10 @@ struct AppsEmpty: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "empty",
         abstract: "Ends all sessions of an application, and deletes all its keys.",
-        discussion: "Disable its users first, or they go on storing data."
+        discussion: """
+            Disable its users first, or they go on storing data. Take a backup afterwards: a list \
+            of logouts may not keep up.
+            """
     )
 
     /// A session that is rotated can escape one pass.
@@ -173,6 +179,11 @@ extension UserOptions {
 }
 
 extension KnownCluster {
+    /// Whether any but `default`, which is the first, has a database.
+    var hasApplicationWithDatabase: Bool {
+        get async { await apps().dropFirst().contains { !$0.databases.isEmpty } }
+    }
+
     fileprivate func apps() async -> [ListedApp] {
         guard case .array(let items)? = ReplyFields(await require(["APPS", "LIST"]))["apps"]
         else { fail(.unavailable("the reply is no list of applications: is it holdfastd?")) }
@@ -189,7 +200,7 @@ private struct ListedApp {
 
     private func number(_ name: String) -> Int { Int(clamping: fields.number(name) ?? 0) }
 
-    private var databases: [Int64] {
+    var databases: [Int64] {
         guard case .array(let items)? = fields["databases"] else { return [] }
         return items.compactMap { if case .integer(let number) = $0 { number } else { nil } }
     }

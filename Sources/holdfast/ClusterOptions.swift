@@ -56,9 +56,11 @@ struct LoginOptions: ParsableArguments {
     @Option(help: "A file with the user's password.", completion: .file())
     var passwordFile: String?
 
+    var name: String? { user ?? environment("HOLDFAST_USER") }
+
     /// The user and password. Ends the process if there is a user without a password.
     var credentials: (name: String, password: String)? {
-        guard let name = user ?? environment("HOLDFAST_USER") else { return nil }
+        guard let name else { return nil }
         guard let passwordFile else {
             guard let password = environment("HOLDFAST_PASSWORD") else {
                 let advice =
@@ -87,7 +89,7 @@ struct LoginOptions: ParsableArguments {
     }
 
     func validate() throws {
-        guard passwordFile == nil || user != nil || environment("HOLDFAST_USER") != nil else {
+        guard passwordFile == nil || name != nil else {
             throw ValidationError("--password-file needs --user")
         }
     }

@@ -5,6 +5,7 @@ import ClusterStatus
 import Glibc
 import HoldfastAdmin
 import NodeBasics
+import Transport
 import UnixSignals
 
 extension ImportPreference: ExpressibleByArgument {}
@@ -131,10 +132,23 @@ struct ImportCommand: AsyncParsableCommand {
     /// Scripts of earlier releases read a position from this text.
     private static let resumeAdvice = "run the command again, with or without --resume 0"
 
+    /// The cluster's keys replace the login of `$HOLDFAST_USER`, but not its application.
+    private func application(in known: KnownCluster) async -> String? {
+        guard application == nil, cluster.login.user == nil, let name = cluster.login.name,
+            known.encryption.login.hasKeys
+        else { return application }
+        do {
+            return try await Users(of: known).list().first { $0.name == name }?.application
+        } catch {
+            fail(.unavailable("cannot find the application of '\(name)': \(error)"))
+        }
+    }
+
     func run() async throws {
         var url = url
         if let sourcePasswordFile { url?.use(password: readPassword(sourcePasswordFile)) }
         let known = await cluster.discover()
+        let chosen = await application(in: known)
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         let signalHandler = Task {
             for await signal in signals {
@@ -147,7 +161,7 @@ struct ImportCommand: AsyncParsableCommand {
         let report: Import.Report
         var canRepeat = false
         do throws(ProbeError) {
-            let run = try await Import(into: known, database: number, application: application)
+            let run = try await Import(into: known, database: number, application: chosen)
             configure(run)
             run.progress = { label, done, total in bar.show(label, done, of: total) }
             run.onWarning = { text in

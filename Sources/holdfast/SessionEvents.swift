@@ -60,8 +60,9 @@ struct SessionEventsCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        var position = try savedCursor() ?? (all ? EventCursor.start : .now)
-        var hasHeader = false
+        var (position, handleCount) = try savedCursor() ?? (all ? EventCursor.start : .now, 0)
+        // Below this size the output has no header: it is new, or was emptied, as by logrotate.
+        var outputBytesMin = Int.max
         var marks = CompletenessMarks()
         // With `--once`: the position after the newest event of each group, and its time.
         var end: (cursor: String, time: CreationTime)?
@@ -76,9 +77,11 @@ struct SessionEventsCommand: AsyncParsableCommand {
             let page = try await self.page(after: position, limit: Self.pageSize, client)
             // The leading newline ends a partial line that a killed run may have left. After a
             // loss, the events may be those of another cluster.
-            if handles, !hasHeader || page.lostGroups > 0 {
-                try write("\n" + (await header(position, page, client)))
-                hasHeader = true
+            let outputBytes = outputFile?.st_size
+            var text = ""
+            if handles, outputBytes ?? 0 < outputBytesMin || page.lostGroups > 0 {
+                text = "\n" + (try await header(position, page, client))
+                text += EndedSessions.countComment(handleCount) + "\n"
             }
             var lines = self.lines(of: page)
             // No group has more events if none can have filled its page.
@@ -91,12 +94,15 @@ struct SessionEventsCommand: AsyncParsableCommand {
                 ? (isLast ? end?.time : nil)
                 : marks.next(at: requestTime, isCaughtUp: isCaughtUp, hasLines: !lines.isEmpty)
             if handles, let mark { lines.append(EndedSessions.completenessComment(until: mark)) }
-            try write(lines.map { $0 + "\n" }.joined())
+            text += lines.map { $0 + "\n" }.joined()
+            try write(text)
+            outputBytesMin = outputBytes.map { $0 + text.utf8.count } ?? 0
+            handleCount &+= page.events.count(where: \.endsID)
             guard wasOutputDeleted || !isOutputDeleted else {
                 reportError("the file of the output was deleted; start again with a new one")
                 throw ExitCode(74)
             }
-            if page.cursor != position { try save(page.cursor) }
+            if page.cursor != position { try save(page.cursor, handleCount) }
             position = page.cursor
             // The server does not push events, so this polls it.
             if page.events.isEmpty, !once { try await Task.sleep(for: .milliseconds(500)) }
@@ -122,10 +128,13 @@ struct SessionEventsCommand: AsyncParsableCommand {
     private static let pageSize = 1_000
 
     /// Whether standard output is a file without a name, as after logrotate has compressed it.
-    private var isOutputDeleted: Bool {
+    private var isOutputDeleted: Bool { outputFile?.st_nlink == 0 }
+
+    /// `nil` unless standard output is a regular file.
+    private var outputFile: stat? {
         var status = stat()
-        return fstat(STDOUT_FILENO, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
-            && status.st_nlink == 0
+        let isFile = fstat(STDOUT_FILENO, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+        return isFile ? status : nil
     }
 
     /// Returns the header comment that `restore` uses to validate the list. `page` must be the
@@ -174,7 +183,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         for event in page.events {
             if !handles {
                 lines.append(event.report.json)
-            } else if [.revoked, .rotated, .expired].contains(event.kind) {
+            } else if event.endsID {
                 lines.append("\(event.handle) \(event.kind.rawValue)")
             }
         }
@@ -193,21 +202,26 @@ struct SessionEventsCommand: AsyncParsableCommand {
         }
     }
 
-    private func savedCursor() throws -> EventCursor? {
+    /// With `--handles` a second line has the number of handles up to the position.
+    private func savedCursor() throws -> (EventCursor, handleCount: Int)? {
         guard let cursor, access(cursor, F_OK) == 0 else { return nil }
         do {
             let text = try FileText.read(cursor, bytesMax: 1024 * 1024)
-            return EventCursor(rawValue: String(text.prefix { !$0.isNewline }))
+            let lines = text.utf8.split(whereSeparator: "\r\n".utf8.contains).map {
+                String(decoding: $0, as: UTF8.self)
+            }
+            return (EventCursor(rawValue: lines.first ?? ""), Int(lines.dropFirst().joined()) ?? 0)
         } catch {
             reportError("\(cursor) cannot be read: \(error.reason)")
             throw ExitCode(74)
         }
     }
 
-    private func save(_ position: EventCursor) throws {
+    private func save(_ position: EventCursor, _ handleCount: Int) throws {
         guard let cursor else { return }
+        let text = position.rawValue + "\n" + (handles ? "\(handleCount)\n" : "")
         do {
-            try DurableFile.replace(cursor, with: Array((position.rawValue + "\n").utf8))
+            try DurableFile.replace(cursor, with: Array(text.utf8))
         } catch {
             throw failure(error)
         }
@@ -240,6 +254,8 @@ struct CompletenessMarks {
 }
 
 extension SessionEvent {
+    fileprivate var endsID: Bool { [.revoked, .rotated, .expired].contains(kind) }
+
     var report: Report {
         var rows: [(name: String, value: Report.Value)] = [
             ("id", .text(id)), ("kind", .text(kind.rawValue)), ("at", .time(at)),

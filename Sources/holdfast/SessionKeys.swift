@@ -78,6 +78,12 @@ struct SessionKeysAdd: AsyncParsableCommand {
             reportError("another command has changed the rule meanwhile; run this one again")
             throw ExitCode(1)
         }
+        if rule.database == 0, !options.json, await cluster.hasApplicationWithDatabase {
+            reportError(
+                "note: this rule is for the application 'default'. For another, give --database "
+                    + "its real number from 'holdfast apps list', even if its clients select 0"
+            )
+        }
         if let note = rule.preset?.note, !options.json { reportError("note: \(note)") }
         printOutput(options.json ? [stored.report.json] : table([stored]))
     }

@@ -52,6 +52,9 @@ struct Verify: AsyncParsableCommand {
         guard isBackup || !record else {
             throw ValidationError("--record needs a backup, but \(path) is a directory or missing")
         }
+        guard !BackupDirectory.holdsOnlyBackups(path) else {
+            throw ValidationError("\(path) is a directory of backups; name one of its .hfbk files")
+        }
     }
 
     private var isBackup: Bool {

@@ -26,6 +26,12 @@ struct ApplicationTests {
                 )
             )
             #expect(try blog.ask("SET 0 \(value)") == ["OK"])
+            // A cluster client adds up the replies of all nodes.
+            try await cluster.wait {
+                try ["n1", "n2", "n3"].flatMap {
+                    try company.connect("blog", to: $0, standalone: false).ask("DBSIZE")
+                }.sorted() == ["0", "0", "1"]
+            }
 
             try cluster.crash("n3")
             // Only a request to all groups shows that each has a leader again.
@@ -77,6 +83,15 @@ struct ApplicationTests {
             #expect(try shop.ask("SCRIPT FLUSH")[0].hasPrefix("-NOPERM"))
             #expect(try company.connect("operator").ask("SCRIPT FLUSH") == ["OK"])
 
+            #expect(try shop.ask("SUBSCRIBE __keyevent@0__:del")[0].contains("real number"))
+            try company.tool("ready --user shop", as: "shop")
+            #expect(try company.tool("session-keys add sess:").contains("real number"))
+
+            try company.connect("blog").ask("SET b 1")
+            try company.tool("apps set blog --databases 4 --force")
+            let heir = try company.connect("default")
+            #expect(try heir.ask("SELECT 3") + heir.ask("GET b") == ["OK", "1"])
+
             try company.tool("apps empty shop --yes")
             #expect(try shop.ask("SESSION VALIDATE \(id)")[after: "status"] == "revoked")
             try company.tool("users move shop blog")
@@ -84,13 +99,14 @@ struct ApplicationTests {
             try company.tool("apps remove shop")
             #expect(try company.connect("default").ask("SELECT 2") == ["OK"])
             let events = try company.request("/dashboard/events", as: "operator").text
-            for kind in ["app-added", "user-moved", "app-removed", #""app":"shop""#] {
+            for kind in ["app-added", "app-emptied", "user-moved", "app-removed", #""app":"shop""#]
+            {
                 #expect(events.contains(kind))
             }
         }
     }
 
-    @Test("a proxy checks the application of its path or of its user")
+    @Test("a proxy checks the application of its path, and never another than its user's")
     func gateway() async throws {
         let settings = [
             "gateway: {trusted-proxies: [127.0.0.1], oauth: on, public-url: 'https://a.example'}",
@@ -105,6 +121,12 @@ struct ApplicationTests {
                     try company.request($0 + "/auth/nginx", as: nil, bearer).status
                 }
                 #expect(statuses == [200, 401, 401, 503])
+                let id = try company.connect("default").ask("SESSION CREATE a")[after: "id"]
+                let logins = try [("", "shop"), ("/apps/shop", "shop"), ("", "default")].map {
+                    let token = ["X-Forwarded-Authorization: Bearer \(id)"]
+                    return try company.request($0 + "/auth/nginx", as: $1, token).status
+                }
+                #expect(logins == [503, 401, 200])
                 let refreshes = try ["/apps/blog", "", "/apps/shop"].map {
                     try company.request(
                         $0 + "/auth/token",
@@ -120,6 +142,10 @@ struct ApplicationTests {
             let body = #"{"subject":"user-0"}"#
             #expect(
                 try company.request("/apps/shop/v1/sessions", as: "blog", body: body).status == 403
+            )
+            let long = body + String(repeating: " ", count: 70_000)
+            #expect(
+                try company.request("/apps/shop/v1/sessions", as: "shop", body: long).status == 200
             )
         }
     }

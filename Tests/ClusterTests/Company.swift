@@ -1,6 +1,7 @@
 // A cluster with the applications `shop` (databases 2 and 1) and `blog` (3), beside `default`. Each
 // has one user of its own name.
 
+import ClusterConfig
 import Foundation
 import Testing
 
@@ -42,8 +43,12 @@ struct Company {
         return result.text
     }
 
-    func connect(_ user: String, to node: String = "n1") throws -> RawClient {
-        let client = try RawClient(port: cluster.port(of: node), seconds: 30)
+    func connect(_ user: String, to node: String = "n1", standalone: Bool = true) throws
+        -> RawClient
+    {
+        let ports = try #require(cluster.configuration.node(named: node))
+        let port = standalone ? ports.standalonePort : ports.clusterPort
+        let client = try RawClient(port: port, seconds: 30)
         try #require(try client.ask(["AUTH", user, passwords[user] ?? ""]) == ["OK"])
         return client
     }

@@ -19,6 +19,8 @@ struct DiagnosisTests {
                 try client.ask("CLIENT LIST " + filter)[0].split(separator: "\n")
             }
             #expect(try [second, blog].map { try lines($0).count } == [301, 1])
+            #expect(try lines(company.connect("default")).count == 1)
+            #expect(try admin.ask("CLIENT KILL MAXAGE 0")[0].hasPrefix("-ERR maxage"))
             try shop[0].ask("SUBSCRIBE news")
             let subscribers = try lines(admin, "TYPE pubsub")
             #expect(subscribers.count == 1)
@@ -58,6 +60,8 @@ struct DiagnosisTests {
                     /app=shop,requests=204,errors=0,usec=\d+,name=shop/
                 )
             )
+            #expect(try monitor.ask("INFO")[0].contains("192.0.2.7"))
+            #expect(try !company.connect("blog").ask("INFO")[0].contains("192.0.2.7"))
             #expect(try !shop.ask("INFO users")[0].contains("requests="))
 
             // Without a majority every request is slow.

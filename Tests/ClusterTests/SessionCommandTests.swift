@@ -190,6 +190,33 @@ struct SessionCommandTests {
         }
     }
 
+    @Test("a list of logouts counts its handles across runs, and has a new header when emptied")
+    func emptiedList() async throws {
+        try await TestCluster.with(nodeCount: 1) { cluster in
+            let client = try RawClient(port: cluster.port(of: "n1"), seconds: 30)
+            try client.ask("SESSION CREATE alice")
+            #expect(try client.ask("SESSION REVOKEALL alice") == ["1"])
+            let (list, config) = (cluster.data("list"), cluster.configurationPath)
+            let arguments =
+                ["session", "events", "--handles", "--all", "--config", config]
+                + ["--cursor", cluster.data("cursor")]
+            #expect(try cluster.holdfast(arguments + ["--once"]).text.contains("# follows 0 "))
+            let process = Process()
+            process.executableURL = URL(fileURLWithPath: "/bin/sh")
+            process.arguments =
+                ["-c", #"exec "$@" >>"$0""#, list, NodeProcess.executable("holdfast")] + arguments
+            try process.run()
+            defer { kill(process.processIdentifier, SIGKILL) }
+            for _ in 0..<2 {
+                try await cluster.wait {
+                    let text = (try? String(contentsOfFile: list, encoding: .utf8)) ?? ""
+                    return text.contains(/continued \S+\n# follows 1 handles\n/)
+                }
+                #expect(truncate(list, 0) == 0)
+            }
+        }
+    }
+
     @Test("the command ends when the program that reads its output ends", .timeLimit(.minutes(5)))
     func readerGone() async throws {
         try await TestCluster.with(nodeCount: 1) { cluster in

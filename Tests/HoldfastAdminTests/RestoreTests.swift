@@ -110,6 +110,28 @@ struct RestoreTests {
         #expect(try EndedSessions("# cluster aa\n\(handles[0])").completeUntil(in: "aa") == nil)
     }
 
+    @Test("a missing part or a loss is refused, unless the backup is later")
+    func missingParts() throws {
+        func part(_ hour: Int, follows count: Int, _ line: String) -> String {
+            "\n# cluster aa continued 2026-12-20T0\(hour):00:00Z\n"
+                + "\(EndedSessions.countComment(count))\n\(line)\n"
+        }
+        func isAccepted(_ text: String, taken hour: Int) throws -> Bool {
+            let time = try #require(CreationTime("2026-12-20T0\(hour):00:00Z"))
+            return (try? EndedSessions(text).check(cluster: "aa", taken: time)) != nil
+        }
+        let first = part(1, follows: 7, "\(handles[0])")
+        let (second, third) = (part(3, follows: 8, "\(handles[1])"), part(5, follows: 9, ""))
+        #expect(try isAccepted(first + second + third, taken: 2))
+        // A run was killed before it saved its position, and another within its count.
+        #expect(try isAccepted(first + second + second + "# follows 1" + third, taken: 2))
+        #expect(try !isAccepted(first + third, taken: 4))
+        #expect(try isAccepted(first + third, taken: 6))
+        let loss = first + part(3, follows: 8, "lost 1")
+        #expect(try [2, 3, 4].map { try isAccepted(loss, taken: $0) } == [false, false, true])
+        #expect(try !isAccepted(first + "lost 1", taken: 4))
+    }
+
     @Test("salvaged data has the time of the earliest group with sessions")
     func salvagedTime() {
         #expect(Salvage.takenAt([(11, 5), (10, 1), (0, 0), (3, 0)]) == 10)

@@ -8,7 +8,8 @@ package import StateMachine
 
 package enum ApplicationsRequest: Equatable, Sendable {
     case list
-    case change(ApplicationChange)
+    /// A forced change may take away or reorder databases that have keys.
+    case change(ApplicationChange, isForced: Bool = false)
     /// Ends the sessions, and deletes the keys, of the application with this name.
     case empty(String)
 }
@@ -41,7 +42,7 @@ extension CommandTable {
             RequestReader.changeApplication
         ),
         .init(
-            "HOLDFAST APPS SET name \(settings)",
+            "HOLDFAST APPS SET name \(settings) [FORCE]",
             "Changes an application's databases, or its limit; 0 means none.",
             .admin,
             .cluster,
@@ -96,8 +97,10 @@ extension RequestReader {
 
     fileprivate func changeApplication(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         var settings = ApplicationSettings(name: try applicationName(frame, 3))
-        for index in stride(from: 4, to: frame.count, by: 2) {
-            guard index + 1 < frame.count else { throw .syntax }
+        let isForced = frame.count > 4 && frame.equals(frame.count - 1, "FORCE")
+        let end = frame.count - (isForced ? 1 : 0)
+        for index in stride(from: 4, to: end, by: 2) {
+            guard index + 1 < end else { throw .syntax }
             if frame.equals(index, "DATABASES") {
                 settings.databases = try databases(frame, index + 1)
             } else if frame.equals(index, "MAXMEMORY") {
@@ -109,7 +112,7 @@ extension RequestReader {
             }
         }
         let change: ApplicationChange = frame.equals(2, "ADD") ? .add(settings) : .set(settings)
-        return .multiGroup(.applications(.change(change)))
+        return .multiGroup(.applications(.change(change, isForced: isForced)))
     }
 
     private func databases(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> [UInt8] {

@@ -249,6 +249,7 @@ extension SessionEvent.Kind {
         case .applicationAdded: "app-added"
         case .applicationChanged: "app-changed"
         case .applicationRemoved: "app-removed"
+        case .applicationEmptied: "app-emptied"
         case .userMoved: "user-moved"
         case .backupTaken: "backup-taken"
         case .loginRefused: "login-refused"

@@ -177,7 +177,9 @@ extension RequestReader {
             } else if frame.equals(index, "LADDR") {
                 filter.localAddress = text(index + 1)
             } else if frame.equals(index, "MAXAGE") {
-                filter.ageMin = try integer(frame, index + 1)
+                let age = try integer(frame, index + 1)
+                guard age > 0 else { throw ErrorReply("ERR maxage should be greater than 0") }
+                filter.ageMin = age
             } else if frame.equals(index, "SKIPME") {
                 filter.skipsSender = frame.equals(index + 1, "YES")
                 guard filter.skipsSender || frame.equals(index + 1, "NO") else { throw .syntax }

@@ -10,6 +10,7 @@ package final class ApplicationsPlan: Plan {
     private enum Step {
         case usage(group: Int)
         case change
+        case recordEmptying(ApplicationID)
         case end(ApplicationID, group: Int)
         case flush
     }
@@ -18,6 +19,7 @@ package final class ApplicationsPlan: Plan {
     private let groupCount: Int
     private let groupsByNode: [[Int]]
     private let write: (ApplicationChange) -> KeyedOperation
+    private let recordEmptying: (String) -> KeyedOperation
     private var steps: [Step] = []
     private var openCount = 0
     private var usage: [Usage]
@@ -25,15 +27,17 @@ package final class ApplicationsPlan: Plan {
     private var failure: ErrorReply?
 
     /// A limit applies to each node, so `groupsByNode` has the groups that each node holds. `write`
-    /// returns the step that stores a change.
+    /// returns the step that stores a change, and `recordEmptying` that for the audit trail.
     package init(
         _ request: ApplicationsRequest,
         groupCount: Int,
         groupsByNode: [[Int]],
-        write: @escaping (ApplicationChange) -> KeyedOperation
+        write: @escaping (ApplicationChange) -> KeyedOperation,
+        recordEmptying: @escaping (_ name: String) -> KeyedOperation
     ) {
         (self.request, self.groupCount, self.groupsByNode) = (request, groupCount, groupsByNode)
         self.write = write
+        self.recordEmptying = recordEmptying
         usage = Array(repeating: .zero, count: groupCount)
     }
 
@@ -44,7 +48,8 @@ package final class ApplicationsPlan: Plan {
     package func next(after reply: RESPValue, toStep number: Int) -> PlanMove {
         openCount -= 1
         switch (steps[number], reply) {
-        case (.change, _): return .reply(reply)
+        case (.recordEmptying(let id), .ok): return empty(id)
+        case (.change, _), (.recordEmptying, _): return .reply(reply)
         case (.usage(let group), .bulk(let bytes)): record(bytes, of: group)
         case (.end(let id, let group), .integer(let next)):
             if next > 0 { return .fork([end(id, in: group, from: Int(clamping: next))]) }
@@ -80,20 +85,26 @@ package final class ApplicationsPlan: Plan {
         switch request {
         case .list: return .reply(list)
         case .empty(let name):
-            let id = try table.require(name)
-            let flushes = table.scope(of: id).databases.flushes(groupCount: groupCount)
-            steps += flushes.map { _ in .flush }
-            openCount += flushes.count
-            return .fork(flushes + (0..<groupCount).map { end(id, in: $0, from: 0) })
-        case .change(let change):
-            try check(change)
+            // First, so that nothing is deleted without its event, or below cluster level 4.
+            steps.append(.recordEmptying(try table.require(name)))
+            openCount += 1
+            return .fork([recordEmptying(name)])
+        case .change(let change, let isForced):
+            try check(change, isForced: isForced)
             steps.append(.change)
             return .fork([write(change)])
         }
     }
 
+    private func empty(_ id: ApplicationID) -> PlanMove {
+        let flushes = table.scope(of: id).databases.flushes(groupCount: groupCount)
+        steps += flushes.map { _ in .flush }
+        openCount += flushes.count
+        return .fork(flushes + (0..<groupCount).map { end(id, in: $0, from: 0) })
+    }
+
     /// Refuses a change that would take data from an application, or fill it at once.
-    private func check(_ change: ApplicationChange) throws(ErrorReply) {
+    private func check(_ change: ApplicationChange, isForced: Bool) throws(ErrorReply) {
         var changed = table
         let (id, total) = (try changed.apply(change), total)
         let (name, old) = (changed.name(of: id), table[id]?.databases ?? [])
@@ -105,22 +116,25 @@ package final class ApplicationsPlan: Plan {
                     + "apps empty \(name)' deletes them"
             )
         }
-        for database in old where total.databases[Int(database)].count > 0 {
+        for database in old where !isForced && total.databases[Int(database)].count > 0 {
             guard new.databases.contains(database) else {
                 throw ErrorReply(
                     "ERR database \(database) has keys, which the default application would get; "
-                        + "flush it first"
+                        + "flush it first, or add --force"
                 )
             }
             guard database != old.first || database == new.databases.first else {
                 throw ErrorReply(
                     "ERR the clients of '\(name)' start in database \(database), which has keys; "
-                        + "keep it first in the list"
+                        + "keep it first in the list, or add --force"
                 )
             }
         }
         let stored = bytesOnFullestNode(of: changed.scope(of: id))
-        guard new.memoryBytesMax > 0, new.memoryBytesMax < stored else { return }
+        let isNoFuller =
+            new.memoryBytesMax == table[id]?.memoryBytesMax
+            && stored <= bytesOnFullestNode(of: table.scope(of: id))
+        guard new.memoryBytesMax > 0, new.memoryBytesMax < stored, !isNoFuller else { return }
         throw ErrorReply(
             "ERR '\(name)' stores \(stored) bytes, more than the limit of \(new.memoryBytesMax); "
                 + "choose a higher one, or delete data first"

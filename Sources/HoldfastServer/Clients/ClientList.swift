@@ -57,8 +57,8 @@ struct ClientSearch: Sendable {
     }
 
     private func mayReach(_ client: ClientState) -> Bool {
-        // Until its login, a connection may be that of any application.
-        if let application, client.application != application || client.isAnonymous { return false }
+        // Operators, nodes and clients before their login belong to no application.
+        if let application, client.application != application || !client.isConfined { return false }
         // A filter by type or age is not meant for the nodes' own connections.
         if closes, client.isFromNode, filter.ids == nil, filter.address == nil { return false }
         return user.map { $0 == client.shownUser } != false

@@ -103,13 +103,8 @@ struct NodeInfo {
                 let count = led.reduce(0) { $0 + $1.usage.databases[Int(number)].count }
                 return count == 0 ? nil : "db\(number):keys=\(count),expires=0,avg_ttl=0"
             }
-        // The rest counts the sessions of all applications, and names addresses of their users.
-        case "Holdfast" where confinement != nil:
-            return [
-                "node:\(node.id.rawValue)", "name:\(node.localNode.name)",
-                "cluster_id:\(node.configuration.cluster.text)",
-            ]
-        case "Latency" where confinement != nil, "History" where confinement != nil: return []
+        case "Holdfast" where confinement != nil: return report.withoutClientAddresses.holdfastLines
+        case "History" where confinement != nil: return []
         case "Users" where isMonitor: return node.userLoads.enumerated().map { $1.line($0) }
         case "Holdfast": return report.holdfastLines
         case "Latency": return report.latencyLines

@@ -25,12 +25,14 @@ struct ClientActivity {
 final class RequestStatistics {
     /// Twice the limit on users. Only a node that has outlived many of them reaches it.
     private static let accountsMax = 2_000
+    /// Limits the work for the slow log: if the disk is slow, all requests are.
+    private static let slowPerTickMax = 32
 
     private let node: NodeContext
     private let meter: ReactorMeter
     private let view: NodeView
-    /// The tick of the last request that went to the slow log.
-    private var lastSlowTick: Int?
+    /// The last tick with slow requests, and their number.
+    private var slow = (tick: 0, count: 0)
     private var accounts: [ReactorMeter.Account: Int] = [:]
     /// Each HTTP request asks for its position, and most come from the same user.
     private var lastAccount: (account: ReactorMeter.Account, position: Int)?
@@ -72,12 +74,10 @@ final class RequestStatistics {
             after: microseconds,
             error: error
         )
-        // Keep logins out of the slow log: their size would reveal the length of the password. Log
-        // at most one request per tick: if the disk is slow, all requests are.
-        guard microseconds >= Limits.slowLogThreshold, !isLogin, lastSlowTick != view.ticks else {
-            return
-        }
-        lastSlowTick = view.ticks
+        // Keep logins out of the slow log: their size would reveal the length of the password.
+        guard microseconds >= Limits.slowLogThreshold, !isLogin else { return }
+        slow = (view.ticks, slow.tick == view.ticks ? slow.count + 1 : 1)
+        guard slow.count <= Self.slowPerTickMax else { return }
         node.slowLog.add(
             SlowRequest(
                 answeredAt: WallClock.now(),

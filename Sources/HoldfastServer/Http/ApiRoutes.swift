@@ -20,13 +20,17 @@ struct ApiRoutes {
         type: "application/json"
     )
 
+    /// As bytes, which compare several times faster than the UTF-8 of a `String`.
+    private static let prefix = Array("/v1/".utf8)
+
     let exchange: HttpExchange
 
     private var request: HttpRequest { exchange.request }
 
     /// The parser has percent-encoded all bytes of `path` other than ASCII.
     static func serves(_ path: String) -> Bool {
-        path.utf8.starts(with: "/v1/".utf8) || path == "/v1"
+        var path = path
+        return path.withUTF8 { $0.starts(with: prefix) } || path == "/v1"
     }
 
     func start() {

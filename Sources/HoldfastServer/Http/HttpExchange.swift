@@ -13,7 +13,6 @@ import Bytes
 import ClusterConfig
 import Commands
 import NIOCore
-import StateMachine
 
 /// A request that waits for its reply. Any thread may work on it.
 final class HttpExchange: Sendable {
@@ -24,12 +23,11 @@ final class HttpExchange: Sendable {
 
     /// `deliver` gets the reply once, on `loop`.
     init(
-        _ request: consuming HttpRequest,
+        _ request: HttpRequest,
         at server: HttpServer,
         on loop: any EventLoop,
         deliver: @escaping @Sendable (HttpReply) -> Void
     ) {
-        if request.path.utf8.starts(with: "/apps/".utf8) { request.takeApplicationFromPath() }
         self.request = request
         self.server = server
         self.loop = loop
@@ -102,7 +100,12 @@ final class HttpExchange: Sendable {
         }
         if gateway.trusts(ArraySlice(request.address.utf8)) {
             var sender = HttpSender()
-            let problem = request.application.flatMap { sender.choose($0, at: observed.context) }
+            let problem =
+                if let name = request.application {
+                    sender.choose(name, at: observed.context)
+                } else {
+                    HttpLogin(observed.context).ambiguity(ofTrusted: request)
+                }
             return problem.map(refuse) ?? serve(observed, gateway, sender)
         }
         HttpLogin(observed.context).check(request, .checker, on: loop) { [self, gateway] decision in
@@ -118,20 +121,6 @@ final class HttpExchange: Sendable {
 }
 
 extension HttpRequest {
-    /// Moves `/apps/NAME` from the path to `application`. Any other path stays, and is unknown.
-    fileprivate mutating func takeApplicationFromPath() {
-        let parts = path.utf8.split(
-            separator: UInt8(ascii: "/"),
-            maxSplits: 4,
-            omittingEmptySubsequences: false
-        )
-        guard parts.count == 5, Application.isName(parts[2]),
-            ["auth", "v1", "sessions"].contains(String(Substring(parts[3])))
-        else { return }
-        application = String(Substring(parts[2]))
-        path = String(path[parts[2].endIndex...])
-    }
-
     /// Returns a 405 reply unless the request uses one of `methods`.
     func refusal(unless methods: [String]) -> HttpReply? {
         guard !methods.contains(method) else { return nil }

@@ -99,6 +99,17 @@ struct HttpLogin {
         return .accepted(sender)
     }
 
+    /// Returns the problem if a trusted proxy names an application's user instead of a path. Its
+    /// check must not run in `default`. Nor may the login choose: it may be the browser's header.
+    func ambiguity(ofTrusted request: HttpRequest) -> String? {
+        guard !node.users.applications.isSingle else { return nil }
+        let users = Self.readings(of: request, from: .basic, node.users).compactMap {
+            node.users.user(named: $0.name)
+        }
+        guard users.contains(where: { $0.application != .default }) else { return nil }
+        return "a trusted proxy cannot choose its application by a login; use /apps/NAME/auth/..."
+    }
+
     static func readings(of request: HttpRequest, from source: Source, _ users: UserDirectory)
         -> [Reading]
     {

@@ -10,6 +10,7 @@
 import Glibc
 import NIOCore
 import SessionAPI
+import StateMachine
 
 struct HttpParser {
     /// The reply to a request that cannot be read.
@@ -171,9 +172,22 @@ struct HttpParser {
             authority = host
             path = host.endIndex == rest.endIndex ? [UInt8(ascii: "/")] : rest[host.endIndex...]
         }
+        if path.starts(with: Self.applicationPrefix) { takeApplication(from: &path) }
         request.method = String(decoding: method, as: UTF8.self)
         request.path = path.percentEncoded { $0 >= 0x80 }
         request.query = query
+    }
+
+    private static let applicationPrefix = Array("/apps/".utf8)
+
+    /// Moves `/apps/NAME` from the path to the request. Any other path stays, and is unknown.
+    private mutating func takeApplication(from path: inout ArraySlice<UInt8>) {
+        guard let (name, rest) = path.dropFirst(Self.applicationPrefix.count).cut(at: "/"),
+            Application.isName(name),
+            ["auth/", "v1/", "sessions/"].contains(where: { rest.starts(with: $0.utf8) })
+        else { return }
+        request.application = String(decoding: name, as: UTF8.self)
+        path = path.suffix(rest.count + 1)
     }
 
     private mutating func readField(_ line: ArraySlice<UInt8>) throws(Failure) {

@@ -75,6 +75,12 @@ struct Subscriber {
         let application = connection.state.application
         switch command {
         case .add(let arePatterns, let names):
+            if application != .default, names.hasName(startingWith: Array("__keyevent@0__".utf8)) {
+                throw ErrorReply(
+                    "ERR key events have the real number of an application's database, not 0; "
+                        + "set it in the client ('holdfast apps list' shows it)"
+                )
+            }
             if reactor.isPlaced { try requireFirstGroup(names) }
             change(names, arePatterns) { [subscribers, clientID] own, topics in
                 guard subscribers.add(clientID, to: topics.filter { !own.contains($0) }) else {

@@ -94,14 +94,7 @@ extension ClientState {
             return .reply(.ok)
         case .backup(.done):
             guard !host.hasMember(below: .fourth) else { throw .oldLevel(needing: .fourth) }
-            let report = Command.report([SessionEvent(.backupTaken, of: [], by: requester())])
-            var step = KeyedOperation(
-                slot: 0,
-                action: .write(report) { $0.reply },
-                frame: report.logged
-            )
-            step.reach = .anyNode
-            return .step(step)
+            return .step(step(recording: SessionEvent(.backupTaken, of: [], by: requester())))
         case .backup(.snapshot(let number)):
             let slots = host.leaders.slots(ofGroup: Int(try node.group(numbered: number).rawValue))
             var step = KeyedOperation(slot: slots.lowerBound, action: .backup)
@@ -143,7 +136,8 @@ extension ClientState {
             throw .oldLevel(needing: .fourth)
         }
         let directory = host.leaders
-        var servesAll = origin.port == .standalone || database > 0
+        // A cluster client asks every node, and selects no database.
+        var servesAll = origin.port == .standalone || selectedDatabase > 0
         var counters: Set<NodeID> = []
         var operation = operation
         // Earlier leaders can only count all groups that they lead, and that cannot be repeated.
@@ -187,7 +181,26 @@ extension ClientState {
             var step = KeyedOperation(slot: 0, action: .write(.applications(change)) { $0.reply })
             step.reach = .anyNode
             return self.withRequester(step, frame)
+        } recordEmptying: { [self] name in
+            step(
+                recording: SessionEvent(
+                    .applicationEmptied,
+                    of: ArraySlice(name.utf8),
+                    by: requester()
+                )
+            )
         }
+    }
+
+    private func step(recording event: SessionEvent) -> KeyedOperation {
+        let report = Command.report([event])
+        var step = KeyedOperation(
+            slot: 0,
+            action: .write(report) { $0.reply },
+            frame: report.logged
+        )
+        step.reach = .anyNode
+        return step
     }
 
     private func check(_ command: UserCommand) throws(ErrorReply) {

@@ -87,6 +87,7 @@ package struct SessionEvent: Equatable, Sendable {
         /// `reason` is the user's new application.
         case userMoved = 51
         case backupTaken = 52
+        case applicationEmptied = 53
 
         // Requests that a node refused, `count` times in about a minute. The subject is the node.
         /// Wrong names or passwords.

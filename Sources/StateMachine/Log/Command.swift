@@ -113,7 +113,9 @@ extension Command {
         case .bind, .limited, .sessionKeys, .trim, .visit, .forget, .applications, .endApplication,
             .user(.addTo), .user(.move):
             .fourth
-        case .report(let events) where events.contains { $0.kind == .backupTaken }: .fourth
+        case .report(let events)
+        where events.contains { $0.kind == .backupTaken || $0.kind == .applicationEmptied }:
+            .fourth
         case .user, .report: .second
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
