@@ -21,8 +21,9 @@ struct Dev: AsyncParsableCommand {
 
               holdfast dev --port 0 -- make test
 
-            The command gets HOLDFAST_REDIS_URL, HOLDFAST_HTTP_URL, HOLDFAST_NODES and \
-            HOLDFAST_CONFIG in its environment, and its exit code becomes that of 'dev'.
+            The command gets HOLDFAST_REDIS_URL, HOLDFAST_HTTP_URL, HOLDFAST_NODES, \
+            HOLDFAST_SENTINELS and HOLDFAST_CONFIG in its environment, and its exit code becomes \
+            that of 'dev'.
 
             Exit codes: 0 stopped as requested, 64 wrong arguments, 69 a port is in use or the \
             cluster did not become ready, 73 the directory is in use, 74 it cannot be written, \
@@ -42,8 +43,8 @@ struct Dev: AsyncParsableCommand {
     @Option(
         help: """
             The first node's cluster port; 0 for any free ports (default: \
-            \(NewCluster.defaultPort)). Its standalone, peer and HTTP ports are 100, 200 and 300 \
-            higher, and each further node's ports one higher.
+            \(NewCluster.defaultPort)). Its standalone, peer, HTTP and Sentinel ports are 100, \
+            200, 300 and 400 higher, and each further node's ports one higher.
             """
     )
     var port: Int?

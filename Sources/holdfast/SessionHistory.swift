@@ -46,6 +46,8 @@ struct SessionForget: AsyncParsableCommand {
         try await options.run { client in
             let count = try await client.sessions.forget(subject, by: by)
             options.show(Report([("ended", .number(Int64(count)))]))
+            guard options.application == nil, !options.json else { return }
+            reportError("note: this erases in one application; operators choose another with --app")
         }
     }
 }

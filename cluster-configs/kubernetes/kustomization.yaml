@@ -7,7 +7,7 @@ resources: [services.yaml, statefulset.yaml, budget.yaml, backup.yaml]
 images:
   # Add 'newName' with the image's name in your registry.
   - name: holdfast
-    newTag: 0.2.0
+    newTag: 0.3.0
 configMapGenerator:
   - name: holdfast
     files: [holdfast.yaml]

@@ -82,7 +82,7 @@ struct Line: Decodable {
     }
 
     private static let second: UInt64 = 1_000_000_000
-    /// Copied from docs/guides/sessions.md, to stay independent of the code under test.
+    /// Copied from docs/reference/sessions.md, to stay independent of the code under test.
     private static let rules = SessionRules(
         granularityDivisor: 16,
         granularityMax: 60 * second,

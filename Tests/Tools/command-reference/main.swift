@@ -81,7 +81,7 @@ print(
       has no ACL categories or key specifications.
     - Nothing is evicted. If memory or disk space is short, writes that may need more get `OOM`.
     - Sessions are not keys: `SCAN`, `DBSIZE` and `DEL` do not see them. The
-      [guide](../guides/sessions.md) explains the options and replies of `SESSION`.
+      [reference](sessions.md) explains the options and replies of `SESSION`.
     """
 )
 let titles = [
