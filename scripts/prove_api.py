@@ -14,6 +14,7 @@ from typing import Any
 
 sys.path.insert(1, str(pathlib.Path(__file__).parent / "bench.d"))
 
+from harness import ROOT, Failed, expect, say  # noqa: E402
 from resp import Connection  # noqa: E402
 
 servers = importlib.import_module("servers")
@@ -49,12 +50,7 @@ class Api:
             self.connection.close()
             self.connection = self.connect()
             time.sleep(0.05)
-        raise servers.Failed(f"no node has answered {path} for {OUTAGE_SECONDS} s")
-
-
-def expect(condition: object, problem: str) -> None:
-    if not condition:
-        raise servers.Failed(problem)
+        raise Failed(f"no node has answered {path} for {OUTAGE_SECONDS} s")
 
 
 def stored_bytes() -> int:
@@ -75,19 +71,19 @@ def year(cluster: Any, _: pathlib.Path) -> str:
             api.call("sessions/refresh", refresh_token=session["refresh_token"])
         if number % REFRESHES_PER_CRASH == 0:
             if crashed:
-                cluster.run("start", crashed)
+                cluster.restart(crashed)
                 cluster.wait_until_leaders_stay()
             # A reply is dropped before each crash too. Every other phone stays offline beyond the grace period.
             api.call("sessions/refresh", refresh_token=session["refresh_token"])
             crashed, crashes = cluster.tool("leader", "alice").split()[0], crashes + 1
-            cluster.run("crash", crashed)
-            servers.say(f"  {number} refreshes; crashed {crashed}")
+            cluster.crash(crashed)
+            say(f"  {number} refreshes; crashed {crashed}")
             time.sleep(31 if crashes % 4 == 0 else 0)
         session = api.call("sessions/refresh", refresh_token=session["refresh_token"])
         expect(session.get("handle") == first["handle"], f"refresh {number} has failed: {session}")
         status = api.call("sessions/validate", id=session["id"])
         expect(status["status"] == "valid", f"the id of refresh {number} is refused: {status}")
-    cluster.run("start", crashed)
+    cluster.restart(crashed)
     cluster.wait_until_leaders_stay()
     expect(0 < size == stored_bytes(), f"the record had {size} bytes, and has {stored_bytes()}")
     theft = api.call("sessions/refresh", refresh_token=first["refresh_token"])
@@ -146,10 +142,10 @@ PARTS: list[Callable[[Any, pathlib.Path], str]] = [year, schemathesis, client, o
 
 def main(binaries: str, folder: str, *names: str) -> int:
     if unknown := set(names) - {part.__name__ for part in PARTS}:
-        servers.say(f"error: no such part: {', '.join(unknown)}; see scripts/prove-api --help")
+        say(f"error: no such part: {', '.join(unknown)}; see scripts/prove-api --help")
         return 64
     work = pathlib.Path(folder)
-    configuration = (servers.ROOT / "cluster-configs/three-node.yaml").read_text()
+    configuration = (ROOT / "cluster-configs/three-node.yaml").read_text()
     (work / "password").write_text(PASSWORD)
     failed = 0
     with servers.running(servers.Cluster(pathlib.Path(binaries), work, "cluster", configuration)) as cluster:
@@ -158,10 +154,10 @@ def main(binaries: str, folder: str, *names: str) -> int:
         for part in PARTS:
             if names and part.__name__ not in names:
                 continue
-            servers.say(f"{part.__name__} ...")
+            say(f"{part.__name__} ...")
             try:
                 print(f"{part.__name__}: passed: {part(cluster, work)}", flush=True)
-            except (servers.Failed, OSError, subprocess.SubprocessError) as error:
+            except (Failed, OSError, subprocess.SubprocessError) as error:
                 print(f"{part.__name__}: FAILED: {error}", flush=True)
                 failed = 1
     return failed

@@ -4,51 +4,20 @@ import os
 import pathlib
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
-import uuid
 from collections.abc import Iterator
 
 import requests  # type: ignore[import]
 from guide import code
-from processes import ROOT, expect, running, say, wait_until
+from harness import NODES, ROOT, Nodes, configuration, expect, running, say
 
-NODES = ("n1", "n2", "n3")
+SETTINGS = "groups: 3"
 
 
-class Cluster:
-    def __init__(self, work: pathlib.Path) -> None:
-        self.work = work
-        os.environ.update(HOLDFAST_STATE=str(work), HOLDFAST_CONFIG=str(work / "cluster.yaml"), no_proxy="*")
-        self.configure()
-        self.tool("keys new keys")
-
-    def configure(self) -> None:
-        """Writes the configuration, with a new id."""
-        nodes = "".join(f"  - {{name: n{n}, id: {n}, host: 127.0.0.1, cluster-port: 710{n}, standalone-port: 720{n}, "
-                        f"peer-port: 730{n}, http-port: 740{n}}}\n" for n in (1, 2, 3))
-        (self.work / "cluster.yaml").write_text(
-            f"cluster-id: {uuid.uuid4()}\ngroups: 3\nreactors: 1\nat-rest: {{keys-file: keys}}\nnodes:\n{nodes}")
-
-    def run(self, *command: object, **environment: str) -> str:
-        result = subprocess.run(list(map(str, command)), cwd=self.work, capture_output=True, text=True, timeout=300,
-                                env=os.environ | environment)
-        expect(result.returncode == 0, f"{command}: {result.stderr}")
-        return result.stdout
-
-    def control(self, *arguments: str, **environment: str) -> None:
-        self.run(ROOT / "scripts/cluster", *arguments, **environment)
-
-    def tool(self, arguments: str) -> str:
-        return self.run(os.environ["HOLDFAST_BIN"] + "/holdfast", *arguments.split())
-
+class Cluster(Nodes):
     def add_user(self, name: str, options: str) -> None:
         (self.work / f"{name}.password").write_text(self.tool(f"users add {name} --quiet {options}"))
-
-    def wait(self) -> None:
-        command = [os.environ["HOLDFAST_BIN"] + "/holdfast", "ready"]
-        wait_until(lambda: subprocess.run(command, capture_output=True).returncode == 0, "the cluster is not ready")
 
 
 class Backends:
@@ -120,9 +89,9 @@ def expect_apart(first: Backends, second: Backends, *subjects: str) -> None:
 def upgrade(cluster: Cluster, shop: Backends) -> None:
     shop.log_in("alice")
     for node in reversed(NODES):
-        cluster.control("crash", node)
-        cluster.control("start", node)
-        cluster.wait()
+        cluster.crash(node)
+        cluster.restart(node)
+        cluster.wait_until_ready()
         shop.expect(200, "alice")
     cluster.tool("upgrade finalize")
     cluster.tool("apps add shop --databases 1")
@@ -136,15 +105,15 @@ def upgrade(cluster: Cluster, shop: Backends) -> None:
 def kill_leaders(cluster: Cluster, shop: Backends, blog: Backends) -> None:
     # These lead databases 1 and 2.
     for node in NODES[1:]:
-        cluster.control("crash", node)
+        cluster.crash(node)
         for backends in shop, blog:
             backends.log_in(node)
         expect_apart(shop, blog, "alice", node)
         shop.log_out(node)
         shop.expect(401, node)
         blog.expect(200, node)
-        cluster.control("start", node)
-        cluster.wait()
+        cluster.restart(node)
+        cluster.wait_until_ready()
     say("apart while leaders are killed; a logout everywhere ends only its own application's sessions")
 
 
@@ -166,11 +135,12 @@ def restore(cluster: Cluster, shop: Backends, blog: Backends) -> None:
     cluster.add_user("operator", "--role operator")
     events = "session events --all --once --handles --user operator --password-file operator.password"
     (cluster.work / "ended").write_text(cluster.tool(events))
-    cluster.control("wipe")
-    cluster.configure()
+    cluster.wipe()
+    # The restored cluster needs a new id.
+    cluster.config.write_text(configuration(SETTINGS))
     for node in NODES:
-        cluster.tool(f"restore cluster.backup --revoked ended --node {node} --data {cluster.work}/restored/{node}")
-    cluster.control("up", os.environ["HOLDFAST_CONFIG"], "--data", f"{cluster.work}/restored")
+        cluster.tool(f"restore cluster.backup --revoked ended --node {node} --data data-dir/{node}")
+    cluster.start()
     expect_apart(shop, blog, "alice")
     shop.expect(200, "carol")
     blog.expect(401, "carol")
@@ -178,17 +148,14 @@ def restore(cluster: Cluster, shop: Backends, blog: Backends) -> None:
 
 
 def main() -> None:
-    cluster = Cluster(pathlib.Path(tempfile.mkdtemp(prefix="holdfast-applications-")))
+    cluster = Cluster(pathlib.Path(tempfile.mkdtemp(prefix="holdfast-applications-")), configuration(SETTINGS))
+    os.environ["no_proxy"] = "*"
     say(f"after a failure, the logs stay in {cluster.work}")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    released = cluster.work / "released"
-    released.mkdir()
-    (released / "holdfastd").symlink_to(f"{sys.argv[1]}/holdfastd")
-    (released / "holdfast").symlink_to(os.environ["HOLDFAST_BIN"] + "/holdfast")
     shop, blog = Backends(cluster, "shop", database=1), Backends(cluster, "blog", database=2)
     with contextlib.ExitStack() as stack:
-        stack.callback(cluster.control, "down")
-        cluster.control("up", os.environ["HOLDFAST_CONFIG"], HOLDFAST_BIN=str(released))
+        stack.callback(cluster.stop)
+        cluster.start(f"{sys.argv[1]}/holdfastd")
         cluster.tool("policy set mobile --preset mobile")
         cluster.add_user("shop", "--role app")
         stack.enter_context(shop.running())

@@ -11,8 +11,9 @@ import pathlib
 import re
 import statistics
 
+from harness import Failed, say
 from load import Load, Target, spread_targets
-from servers import Cluster, Failed, running, say
+from servers import Cluster, running
 
 ROUNDS, SECONDS = 40, 0.3
 ROUNDS_PER_CLUSTER = 10
@@ -43,7 +44,7 @@ def start_pair(
     for index, (name, folder) in enumerate(programs):
         cluster = stack.enter_context(running(Cluster(folder, options.work, name, configuration, 10 * index)))
         clusters[name] = cluster.start()
-        stack.callback(cluster.run, "wipe")
+        stack.callback(cluster.wipe)
     targets = {name: spread_targets(cluster) for name, cluster in clusters.items()}
     for name, cluster in clusters.items():
         cluster.wait_until_balanced()

@@ -10,8 +10,9 @@ import statistics
 import time
 
 from gateway import HTTP_PORT, forwarded_session, wrk
+from harness import Failed, say
 from resp import Connection
-from servers import Cluster, Failed, SingleNode, redis_benchmark, resident, running, say
+from servers import Cluster, SingleNode, redis_benchmark, resident, running
 
 CLIENTS = 50
 BATCH = 500
@@ -95,7 +96,7 @@ def memory(options: argparse.Namespace, *more: str) -> dict[str, int]:
         used = int(re.findall(r"used_memory:(\d+)", connection.ask("INFO", "memory"))[0])
         connection.close()
         sizes = {"used": used, "resident": resident(*node.processes) - empty}
-        node.run("wipe")
+        node.wipe()
     return {name: round(size / options.sessions) for name, size in sizes.items()}
 
 

@@ -10,8 +10,9 @@ import subprocess
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from harness import Failed, say
 from load import Figures, Load, Routes, Target, ask, at_port, one_port, spread_targets
-from servers import Cluster, Failed, SingleNode, redis, redis_raft, replicated_redis, running, say
+from servers import Cluster, SingleNode, redis, redis_raft, replicated_redis, running
 from throughput import SYNCED, etcd_writes
 
 ROUNDS, SECONDS = 3, 2

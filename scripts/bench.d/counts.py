@@ -7,7 +7,7 @@ import sys
 import counts_kernel
 import counts_user
 from counts_load import CASES, Rows
-from servers import Failed
+from harness import Failed
 
 
 def isolate() -> None:

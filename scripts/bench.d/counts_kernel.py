@@ -16,7 +16,7 @@ from collections.abc import Callable
 from functools import partial
 
 from counts_load import VALUE, Case, Client, Cluster, Rows, connect, hold, load, settle, tasks, text_of
-from servers import Failed
+from harness import Failed
 
 PIDFD_GETFD = 438
 CALLS = {
@@ -115,12 +115,12 @@ def measure(cases: list[Case], options: argparse.Namespace) -> Rows:
         # Until its first checkpoint the write-ahead log grows, and each sync also writes metadata.
         with contextlib.closing(Client(7201)) as client:
             for _ in range(12):
-                client("SET", "large", VALUE * 3500)
-        counters = Counters(cluster.pids)
+                client.ask("SET", "large", VALUE * 3500)
+        counters = Counters(cluster.processes)
 
         def hold_only(node: int) -> None:
-            hold(cluster.pids[node])
-            os.kill(cluster.pids[node], signal.SIGCONT)
+            hold(cluster.processes[node])
+            os.kill(cluster.processes[node], signal.SIGCONT)
             settle(cluster)
 
         for case in cases:

@@ -7,19 +7,18 @@ import argparse
 import os
 import pathlib
 import signal
-import socket
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from servers import Failed
+from harness import NODES, Failed, Nodes
+from resp import Connection, encode
 
 # The counts for each request, by case and by kind.
 Rows = dict[str, dict[str, float]]
 
-NODES = ("n1", "n2", "n3")
 VALUE = b"v" * 256
 SLOW_TIMERS = "timing:\n  tick: 400ms\n  heartbeat: 400ms\n  election: 3s\n  parking: 30s\n  commit: 60s\n" \
     "  disk-stall: 30s\n  disk-stop: 120s\n"
@@ -46,41 +45,20 @@ CASES = [
 ]
 
 
-def encode(*arguments: object) -> bytes:
-    parts = [part if isinstance(part, bytes) else str(part).encode() for part in arguments]
-    return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%s\r\n" % (len(part), part) for part in parts)
-
-
-class Client:
+class Client(Connection):
     def __init__(self, port: int) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=300)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.file = self.socket.makefile("rb")
+        super().__init__(port, timeout=300)
 
     def reply(self) -> Any:
-        line = self.file.readline()
-        if line[:1] == b"H":
-            head = b"".join(iter(self.file.readline, b"\r\n"))
-            return self.file.read(int(head.partition(b"Content-Length:")[2].split()[0]))
-        if line[:1] == b"$":
-            return None if line[1:2] == b"-" else self.file.read(int(line[1:]) + 2)[:-2]
-        if line[:1] == b"*":
-            return [self.reply() for _ in range(int(line[1:]))]
-        if line[:1] in (b"-", b""):
-            raise OSError(line.decode() or "closed")
-        return line[1:-2]
-
-    def __call__(self, *arguments: object) -> Any:
-        self.socket.sendall(encode(*arguments))
-        return self.reply()
+        """Reads a RESP reply, or the body of an HTTP response."""
+        if self.file.peek(1)[:1] != b"H":
+            return self.read()
+        head = b"".join(iter(self.file.readline, b"\r\n"))
+        return self.file.read(int(head.partition(b"Content-Length:")[2].split()[0]))
 
     def all(self, requests: list[bytes]) -> list[Any]:
         self.socket.sendall(b"".join(requests))
-        return [self.reply() for _ in requests]
-
-    def close(self) -> None:
-        self.file.close()
-        self.socket.close()
+        return [self.read() for _ in requests]
 
 
 def patiently(action: Callable[[], Any], seconds: float = 300) -> Any:
@@ -94,29 +72,15 @@ def patiently(action: Callable[[], Any], seconds: float = 300) -> Any:
             time.sleep(0.1)
 
 
-class Cluster:
+class Cluster(Nodes):
     def __init__(self, options: argparse.Namespace, program: Sequence[str]) -> None:
-        """Starts three nodes. In the command `program`, {} stands for a node's data directory."""
-        self.directory = pathlib.Path(tempfile.mkdtemp(dir=options.work))
-        self.processes: list[subprocess.Popen[bytes]] = []
+        """Starts three nodes. In the command `program`, {} stands for a node's name in `work`."""
+        super().__init__(pathlib.Path(tempfile.mkdtemp(dir=options.work)), options.together + SLOW_TIMERS, options.binaries)
         self.stat_files: list[pathlib.Path] = []
         self.logins, self.sent = 0, 0
-        (self.directory / "config.yaml").write_text(options.together + SLOW_TIMERS)
-        subprocess.run([options.binaries / "holdfast", "keys", "new", self.directory / "keys"], check=True, capture_output=True)
         for name in NODES:
-            command: list[str | pathlib.Path] = [part.format(self.directory / name) for part in program]
-            command += ["--config", self.directory / "config.yaml", "--node", name, "--data", self.directory / name]
-            with open(self.directory / f"{name}.log", "w") as log:
-                self.processes.append(subprocess.Popen(command, 0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log))
-        self.pids = [process.pid for process in self.processes]
-
-    def __enter__(self) -> "Cluster":
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        for process in self.processes:
-            process.kill()
-            process.wait()
+            command = [part.format(self.work / name) for part in program]
+            self.spawn(name, *command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def fill(self) -> None:
         """Waits until n1 leads the first group, and stores 100 keys in it."""
@@ -130,7 +94,7 @@ class Cluster:
     def renew_sessions(self) -> None:
         """A session that is older than a minute would be touched in the log."""
         client = Client(7101)
-        self.sessions = [reply[1] for reply in client.all([self.request("create", 0) for _ in range(50)])]
+        self.sessions = [reply[1].encode() for reply in client.all([self.request("create", 0) for _ in range(50)])]
         client.close()
 
     def request(self, command: str, number: int) -> bytes:
@@ -158,12 +122,12 @@ def load(cluster: Cluster, case: Case, clients: list[Client], rounds: int) -> No
     wanted = {"get": b"vvvv", "set": b"OK", "create": b"handle", "validate": b"user0", "http": b"user0"}[command]
     for _ in range(rounds):
         if count > 1:
-            hold(cluster.pids[node])
+            hold(cluster.processes[node])
         for client in clients:
             cluster.sent += depth
             client.socket.sendall(b"".join(cluster.request(command, cluster.sent + k) for k in range(depth)))
         if count > 1:
-            os.kill(cluster.pids[node], signal.SIGCONT)
+            os.kill(cluster.processes[node], signal.SIGCONT)
         for reply in [client.reply() for client in clients for _ in range(depth)]:
             if wanted not in repr(reply).encode():
                 raise Failed(f"{case.name}: unexpected reply {reply!r:.200}")
@@ -183,7 +147,7 @@ def connect(cluster: Cluster, case: Case) -> list[Client]:
     if case.command in ("validate", "http"):
         cluster.renew_sessions()
     clients = [Client((7401 if case.command == "http" else 7201) + case.node) for _ in range(case.clients)]
-    cluster.stat_files = [task / "stat" for pid in cluster.pids for task in tasks(pid)]
+    cluster.stat_files = [task / "stat" for pid in cluster.processes for task in tasks(pid)]
     load(cluster, case, clients, 2 if case.clients > 1 else 8)
     return clients
 

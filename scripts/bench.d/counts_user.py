@@ -11,7 +11,7 @@ from collections import Counter
 
 from counts_layers import LAYERS, RUNTIME, summarize
 from counts_load import NODES, Case, Cluster, Rows, connect, load
-from servers import Failed
+from harness import Failed
 
 TABLES = {
     "User instructions; of which in the runtime; calls":
@@ -33,10 +33,10 @@ def program(options: argparse.Namespace) -> list[str]:
 
 def send_order(cluster: Cluster, order: bytes) -> None:
     """Sends an order to counts.c in all nodes, and waits until they have executed it."""
-    for process in cluster.processes:
+    for process in cluster.children.values():
         assert process.stdin
         process.stdin.write(order)
-    if not all(process.stdout and process.stdout.read(1) for process in cluster.processes):
+    if not all(process.stdout and process.stdout.read(1) for process in cluster.children.values()):
         raise Failed("a node has ended under callgrind")
 
 
@@ -51,7 +51,7 @@ def measure_case(cluster: Cluster, case: Case, keep: pathlib.Path | None) -> dic
         send_order(cluster, b"d")
         total = Counter[str]()
         for node in NODES:
-            (dump,) = cluster.directory.glob(f"{node}.out.*")
+            (dump,) = cluster.work.glob(f"{node}.out.*")
             counts = summarize(dump)
             total.update({**counts, f"at {node}": counts["instr"]})
             if keep:

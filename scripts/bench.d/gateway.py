@@ -12,8 +12,9 @@ import statistics
 import subprocess
 import time
 
+from harness import ROOT, Failed, say
 from resp import Connection
-from servers import ROOT, Cluster, Failed, Process, redis_benchmark, resident, running, say
+from servers import Cluster, Process, redis_benchmark, resident, running
 
 HTTP_PORT = 7401
 PROXY_PORT = 6398

@@ -4,7 +4,8 @@ import re
 import time
 from typing import Any
 
-from servers import ROOT, Cluster, Usage, resident, running, say
+from harness import ROOT, say
+from servers import Cluster, Usage, resident, running
 
 ROUNDS = 1
 RATE, SECONDS, IDLE_SECONDS = 2000, 8, 4

@@ -1,5 +1,6 @@
 """Latency against load, by `holdfast bench`: requests to all groups at fixed rates, a fifth of them writes."""
-from servers import Cluster, running, say
+from harness import say
+from servers import Cluster, running
 
 # The request rates, as fractions of the highest throughput.
 SHARES = (0.05, 0.2, 0.35, 0.5, 0.65, 0.8)

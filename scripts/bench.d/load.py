@@ -10,8 +10,9 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from harness import Failed, say
 from resp import Connection
-from servers import Cluster, Failed, Usage, say
+from servers import Cluster, Usage
 
 VALUE = "x" * 256
 KEYS = [f"key:{number:012}" for number in range(100_000)]

@@ -5,10 +5,11 @@ import pathlib
 import re
 import time
 
+from harness import Failed, say
 from load import ask
 from pauses import create_sessions, in_background, validator
 from resp import Connection
-from servers import Cluster, Failed, SingleNode, resident, running, say
+from servers import Cluster, SingleNode, resident, running
 
 CONNECTIONS, BATCH = 4, 250
 PROGRESS_SECONDS = 10
@@ -92,11 +93,11 @@ def sizes(name: str, size: int, used: float, count: int) -> dict[str, float]:
 
 def measure(options: argparse.Namespace) -> tuple[dict[str, float], list[str]]:
     node = SingleNode(options, "logins")
-    node.environment["HOLDFAST_START_SECONDS"] = str(START_SECONDS)
+    node.start_seconds = START_SECONDS
     with running(node):
         report, sessions = after_logins(node.start(), node.port, options.sessions)
         say("restarting the node ...")
-        node.run("crash", "n1")
+        node.crash("n1")
         began = time.monotonic()
         node.start()
         with contextlib.closing(Connection(node.port, timeout=START_SECONDS)) as connection:

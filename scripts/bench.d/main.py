@@ -25,7 +25,7 @@ import snapshots  # noqa: E402
 import surface  # noqa: E402
 import tls  # noqa: E402
 import validates  # noqa: E402
-from servers import ROOT, Failed, say  # noqa: E402
+from harness import ROOT, Failed, say  # noqa: E402
 
 
 class Parser(argparse.ArgumentParser):

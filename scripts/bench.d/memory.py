@@ -2,8 +2,9 @@
 import time
 
 import logins
+from harness import say
 from resp import Connection
-from servers import SingleNode, redis, resident, running, say
+from servers import SingleNode, redis, resident, running
 
 BATCH = 500
 # A node replaces its log by snapshots once a minute; its allocator then returns freed memory within some seconds.

@@ -13,9 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from gateway import HTTP_PORT
+from harness import Failed, say
 from load import cluster_routes, slot_of
 from resp import Connection, Refused
-from servers import Cluster, Failed, running, say
+from servers import Cluster, running
 
 # Each node is killed twice, with the clients at each of the other nodes.
 ROUNDS = 6
@@ -157,7 +158,7 @@ def after_kills(options: argparse.Namespace, rounds: int, how: signal.Signals = 
             results.append(kill(cluster, victim, (victim + 1 + number // 3 % 2) % 3, sessions, how))
             say(f"n{victim + 1} got {how.name}: " + ", ".join(f"{name} {value}" for name, value in results[-1].items()))
             if how == signal.SIGKILL:
-                cluster.run("start", f"n{victim + 1}")
+                cluster.restart(f"n{victim + 1}")
             cluster.wait_until_balanced()
     figures = {name: [result[name] for result in results] for name in results[0]}
     return {

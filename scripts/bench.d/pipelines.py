@@ -2,7 +2,8 @@
 import subprocess
 import time
 
-from servers import Cluster, Failed, redis_benchmark, running
+from harness import Failed
+from servers import Cluster, redis_benchmark, running
 
 
 def waits(port, test):

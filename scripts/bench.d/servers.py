@@ -3,32 +3,14 @@ import atexit
 import contextlib
 import csv
 import json
-import os
 import pathlib
 import re
-import socket
 import subprocess
-import sys
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
+from harness import Failed, Nodes, is_listening
+
 START_SECONDS = 30
-
-
-def say(text):
-    print(text, file=sys.stderr, flush=True)
-
-
-class Failed(Exception):
-    """Something could not be measured; the message says why."""
-
-
-def answers(port):
-    try:
-        socket.create_connection(("127.0.0.1", port), timeout=1).close()
-        return True
-    except OSError:
-        return False
 
 
 class Process:
@@ -39,7 +21,7 @@ class Process:
         self.name = pathlib.Path(command[0]).name
         self.folder = work / f"{self.name}-{port}"
         self.folder.mkdir()
-        if answers(port):
+        if is_listening(port):
             raise Failed(f"port {port} is in use")
         with open(self.folder / "log", "wb") as log:
             self.process = subprocess.Popen(command, cwd=self.folder, stdout=log, stderr=log)
@@ -49,7 +31,7 @@ class Process:
     def wait(self):
         """Returns when the server takes connections."""
         deadline = time.monotonic() + START_SECONDS
-        while not answers(self.port):
+        while not is_listening(self.port):
             if self.process.poll() is not None or time.monotonic() > deadline:
                 self.stop()
                 end = (self.folder / "log").read_text(errors="replace").splitlines()[-2:]
@@ -128,54 +110,19 @@ def etcd(work, ports):
     return Group(servers)
 
 
-class Cluster:
-    """Three nodes, by scripts/cluster."""
+class Cluster(Nodes):
+    """The measured nodes."""
 
     port = 7101
     standalone_port = 7201
 
     def __init__(self, binaries, work, name, configuration, shift=0):
         """`shift` is added to all ports."""
-        self.binaries, self.name, self.shift = binaries, name, shift
+        self.name, self.shift = name, shift
         self.port += shift
         self.standalone_port += shift
         configuration = re.sub(r"(?<=-port: )\d+", lambda port: str(int(port[0]) + shift), configuration)
-        self.path = work / f"{name}.yaml"
-        self.path.write_text(configuration)
-        self.state = work / name
-        self.environment = os.environ | {"HOLDFAST_STATE": str(self.state), "HOLDFAST_BIN": str(binaries)}
-
-    @property
-    def configuration(self):
-        return self.state / "config.yaml"
-
-    @property
-    def processes(self):
-        return [int(file.read_text()) for file in sorted(self.state.glob("*.pid"))]
-
-    def run(self, *verb):
-        """Returns what scripts/cluster prints."""
-        command = [str(ROOT / "scripts/cluster"), *map(str, verb)]
-        done = subprocess.run(command, env=self.environment, stdout=subprocess.PIPE, text=True, check=False)
-        if done.returncode != 0:
-            raise Failed(f"'scripts/cluster {verb[0]}' failed")
-        return done.stdout.strip()
-
-    def start(self):
-        self.run("up", self.path)
-        return self
-
-    def stop(self):
-        if self.configuration.exists():
-            self.run("down")
-
-    def tool(self, *words):
-        """Runs `holdfast` and returns its output."""
-        command = [str(self.binaries / "holdfast"), *map(str, words), "--config", str(self.configuration)]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
-        if done.returncode != 0:
-            raise Failed(f"holdfast {words[0]}: {(done.stderr or done.stdout).strip()}")
-        return done.stdout
+        super().__init__(work / name, configuration, binaries)
 
     def load(self, *options):
         """The report of `holdfast bench`."""
@@ -183,10 +130,8 @@ class Cluster:
 
     def leaders(self):
         """The leader of each group, and its term."""
-        command = [str(ROOT / "scripts/cluster"), "status", "--json"]
         # Ignore the exit code, which is 1 while a group has no leader.
-        status = subprocess.run(command, env=self.environment, stdout=subprocess.PIPE, check=False)
-        groups = json.loads(status.stdout)["groups"]
+        groups = json.loads(self.tool("status --json", check=False))["groups"]
         return {group["group"]: (group["leader"], group.get("term")) for group in groups}
 
     def wait_until_leaders_stay(self):

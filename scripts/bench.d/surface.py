@@ -4,8 +4,9 @@ import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from harness import Failed, say
 from resp import Connection
-from servers import Cluster, Failed, redis_benchmark, running, say
+from servers import Cluster, redis_benchmark, running
 
 CLIENTS = 50
 VALUE = "v" * 256

@@ -4,7 +4,8 @@ import re
 import subprocess
 import time
 
-from servers import Failed, Usage, etcd, redis_benchmark, running, say
+from harness import Failed, say
+from servers import Usage, etcd, redis_benchmark, running
 
 SYNCED = ("--appendonly", "yes", "--appendfsync", "always")
 # The shortest measurement. With --cluster, redis-benchmark checks only every 250 ms whether it has finished, so in a

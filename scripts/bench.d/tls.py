@@ -10,7 +10,8 @@ import re
 import statistics
 import subprocess
 
-from servers import Cluster, Failed, redis, running, say
+from harness import Failed, say
+from servers import Cluster, redis, running
 from throughput import Target, load
 
 CLIENTS = 2_000
@@ -34,7 +35,7 @@ def measured(cluster, requests):
         cluster.start().wait_until_leaders_stay()
         options = ["--cluster", "-p", cluster.port]
         if cluster.name == "tls":
-            authority = cluster.state / "ca.pem"
+            authority = cluster.work / "ca.pem"
             authority.write_text(cluster.tool("certs", "ca"))
             options += ["--tls", "--cacert", authority]
         target = Target(cluster.name, "three nodes", cluster, *options)
@@ -45,7 +46,7 @@ def storm(cluster):
     with running(cluster):
         before = cluster.start().wait_until_leaders_stay()
         victim, _ = before[0]
-        cluster.run("crash", victim)
+        cluster.crash(victim)
         report = cluster.load("--standalone", "--clients", CLIENTS, "--writes", 100, "--seconds", 1)
         after = cluster.leaders()
         moved = sum(after[group] != leader for group, leader in before.items() if leader[0] != victim)

@@ -1,8 +1,9 @@
 """SESSION VALIDATE compared with GET, both sent to one group's leader by 50 clients."""
 import statistics
 
+from harness import Failed, say
 from resp import Connection, Refused
-from servers import Cluster, Failed, redis_benchmark, running, say
+from servers import Cluster, redis_benchmark, running
 
 VALUE = "a" * 256
 KEY = "{bench}"

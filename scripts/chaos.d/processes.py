@@ -2,10 +2,10 @@
 import os
 import pathlib
 import signal
-import subprocess
 import time
 
 from common import HAS_NETWORK, START_SECONDS, Part, Skipped
+from harness import spawn_node
 
 
 def is_stopped(process):
@@ -24,17 +24,14 @@ def pause(process, seconds):
 class Processes(Part):
     def start(self, node, *flags, **environment):
         """Starts a node; the rest of the arguments are flags and the environment of its process."""
-        cluster = self.cluster
-        command = ["setpriv", "--pdeathsig", "KILL", node.programs / "holdfastd", "--config", cluster.config]
-        command += ["--node", node.name, "--data", node.data, "--log-level", "notice", *flags]
+        command = ["setpriv", "--pdeathsig", "KILL", node.programs / "holdfastd", "--log-level", "notice", *flags]
         if HAS_NETWORK:
             command = ["nsenter", f"--net=/run/netns/{node.name}", *command]
         node.may_end_with = set()
-        with open(node.log, "ab") as log:
-            node.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
-                env={**os.environ, **{name: str(value) for name, value in environment.items()}},
-            )
+        node.process = spawn_node(
+            command, self.cluster.config, node.name, node.data, node.log, start_new_session=True,
+            env={**os.environ, **{name: str(value) for name, value in environment.items()}},
+        )
 
     def crash(self, *nodes):
         """Kills the nodes at the same time, with SIGKILL."""

@@ -3,7 +3,11 @@ import json
 import os
 import pathlib
 
-from common import Part, Skipped, run
+from common import START_SECONDS, Part, Skipped, Unfit, run
+from node import Node
+
+# The exit code of a holdfastd that refuses its data directory.
+REFUSED = 73
 
 
 class Releases(Part):
@@ -48,6 +52,25 @@ class Releases(Part):
         cluster.wait(lambda: run(*command, check=False).returncode == 0, "the upgrade cannot be finalized")
         cluster.wait(lambda: all(self.level(node) == latest for node in cluster.members), "a node has the old level")
         cluster.note(f"finalize: from level {before} to {latest}", latest > before)
+
+    def expect_refusal(self, node: Node) -> None:
+        """Fails unless the last release refuses the data of a finalized upgrade, and leaves every file unchanged."""
+        def contents() -> dict[pathlib.Path, bytes]:
+            return {path: path.read_bytes() for path in node.data.rglob("*") if path.is_file()}
+
+        cluster = self.cluster
+        cluster.processes.stop(node)
+        before = contents()
+        node.programs = self.released
+        cluster.processes.start(node)
+        if (code := node.process.wait(START_SECONDS)) != REFUSED:
+            raise Unfit(f"the last release ended with code {code} on the newer data of {node.name}, not with {REFUSED}")
+        if contents() != before:
+            raise Unfit(f"the last release changed the newer data of {node.name}")
+        cluster.note(f"refusal: the last release leaves the {len(before)} files of {node.name} unchanged", bool(before))
+        node.programs = cluster.programs
+        cluster.processes.start(node)
+        cluster.wait_until_caught_up(node)
 
     def level(self, node, field="level"):
         """Returns a node's field of `holdfast upgrade status`."""

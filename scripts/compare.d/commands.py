@@ -3,7 +3,7 @@ up to three times, and `a,b` a sequence. Comments name the inputs that are left 
 import random
 import time
 
-from wire import Command
+Command = list[bytes]
 
 # No past deadline for SET: Redis 7.0 stores such a key and expires it at some time, and Holdfast deletes it.
 EXPIRY = "EX,<seconds>|PX,<millis>|EXAT,<at-future>|PXAT,<at-future-millis>"

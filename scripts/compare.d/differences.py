@@ -1,8 +1,8 @@
 """Decides whether two replies are equal. Each exception has its reason."""
 import re
 
-from commands import BROKEN
-from wire import Command, Reply
+from commands import BROKEN, Command
+from resp import Reply
 
 # Unordered: command -> elements per item.
 UNORDERED = {

@@ -6,7 +6,8 @@ and calls that only Redis refuses.
 import random
 import re
 
-from wire import Command, Reply
+from commands import Command
+from resp import Reply
 
 # Each probe runs in `pcall`, so that an error hides no other probe. Numbers are shown in three ways.
 PRELUDE = """local function id(...) return ... end

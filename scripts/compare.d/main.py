@@ -13,9 +13,10 @@ import time
 import lua
 from commands import Generator
 from differences import leaves
+from harness import Failed
+from resp import TypedConnection
 from rounds import Difference, Round
-from servers import NODES, REDIS, Failed, running
-from wire import Connection
+from servers import NODES, REDIS, both_servers
 
 GROUPS = {b"string", b"generic", b"hash", b"set", b"transactions", b"scripting", b"pubsub"}
 
@@ -47,7 +48,7 @@ def compare_scripts(seed: str, count: int, keep_going: bool) -> int:
     """Runs random scripts on both servers. Returns the number of differences."""
     started, source = time.monotonic(), random.Random(seed)
     results = different = 0
-    with contextlib.closing(Connection(REDIS)) as redis, contextlib.closing(Connection(NODES[0])) as node:
+    with contextlib.closing(TypedConnection(REDIS)) as redis, contextlib.closing(TypedConnection(NODES[0])) as node:
         for _ in range(count):
             probes = lua.probes(source)
             command = lua.command(probes)
@@ -69,7 +70,7 @@ def compare_scripts(seed: str, count: int, keep_going: bool) -> int:
 
 
 def key_commands() -> set[bytes]:
-    with contextlib.closing(Connection(NODES[0])) as node:
+    with contextlib.closing(TypedConnection(NODES[0])) as node:
         docs = node.ask(b"COMMAND", b"DOCS").value
     texts = {name.value.upper(): leaves(doc) for name, doc in zip(docs[::2], docs[1::2], strict=True)}
     groups = {name: words[words.index(b"group") + 1] for name, words in texts.items()}
@@ -83,7 +84,7 @@ def main(binaries: pathlib.Path, seed: str, count: int, keep_going: bool) -> int
     work, failures = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-compare-")), 0
     try:
         for placement, tag, share in ("together", b"", count - count // 4), ("spread", b"{tag}", count // 4):
-            with running(binaries, work / placement, placement):
+            with both_servers(binaries, work / placement, placement):
                 if not tag:
                     failures += compare_scripts(f"{seed}/scripts", count // 10, keep_going)
                 started = time.monotonic()

@@ -4,9 +4,10 @@ import contextlib
 import hashlib
 
 import commands
+from commands import Command
 from differences import flat, is_equal, is_queued_alike, is_read_only_alike, items, leaves, shape, subscription_replies
+from resp import Reply, TypedConnection
 from servers import NODES, REDIS
-from wire import Command, Connection, Reply
 
 STEPS = 60
 
@@ -27,7 +28,7 @@ class Round:
         self.history: list[str] = []
         self.nodes = self.random.sample(NODES, 3)
         self.database = b"0" if generator.tag else self.random.choice([b"0", b"0", b"1", b"7", b"15"])
-        self.clients: dict[str, tuple[Connection, Connection]] = {}
+        self.clients: dict[str, tuple[TypedConnection, TypedConnection]] = {}
 
     def run(self) -> None:
         # PUBLISH and PUBSUB count the subscribers of one node, so the subscriber shares the node of the first client.
@@ -49,8 +50,8 @@ class Round:
 
     def connect(self, name: str, port: int) -> None:
         self.clients[name] = (
-            self.stack.enter_context(contextlib.closing(Connection(REDIS))),
-            self.stack.enter_context(contextlib.closing(Connection(port))),
+            self.stack.enter_context(contextlib.closing(TypedConnection(REDIS))),
+            self.stack.enter_context(contextlib.closing(TypedConnection(port))),
         )
         version = self.random.choice([b"2", b"3"])
         self.history.append(f"{name}: connects to {port} with RESP{version.decode()}")
@@ -219,7 +220,7 @@ class Round:
 
     def await_delivery(self, channel: bytes) -> None:
         """A follower learns of a message after the reply to PUBLISH, and would hand it to a subscription made in between."""
-        with contextlib.closing(Connection(self.nodes[0])) as listener:
+        with contextlib.closing(TypedConnection(self.nodes[0])) as listener:
             listener.ask(b"SUBSCRIBE", channel)
             self.clients["first"][1].ask(b"PUBLISH", channel, b"delivered")
             while listener.read().value[-1].value != b"delivered":

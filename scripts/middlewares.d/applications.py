@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import guide
-from processes import expect, running, with_our_ports
+from harness import expect, running, with_our_ports
 from users import GiteaUser, ProxyUser, User
 
 APPS = pathlib.Path(__file__).resolve().parent / "apps"

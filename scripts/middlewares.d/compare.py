@@ -1,11 +1,13 @@
 """Sends the same commands to a redis-server and to a node, and compares the replies."""
 import contextlib
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
-from processes import expect
+from harness import expect
+from resp import Reply, TypedConnection
 from stores import REFERENCE
-from wire import Command, Connection, Reply
+
+Command = Sequence[object]
 
 
 def pairs(reply: Reply) -> list[tuple[Reply, Reply]]:
@@ -49,7 +51,7 @@ class Pair:
 
     def __init__(self, port: int) -> None:
         self.port = port
-        self.connections = Connection(REFERENCE), Connection(port)
+        self.connections = TypedConnection(REFERENCE), TypedConnection(port)
         self.compared = 0
 
     def send(self, *commands: Command) -> None:

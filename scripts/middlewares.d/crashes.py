@@ -5,7 +5,7 @@ import dataclasses
 import threading
 import time
 
-from processes import Failed, expect, say, wait_until
+from harness import Failed, expect, say, wait_until
 from stores import Cluster
 from users import LoggedOut, User, is_valid
 
@@ -78,10 +78,10 @@ def crash(cluster: Cluster, nodes: list[str], frozen: list[str], users: dict[str
             wait_until_all_are_served(everybody, "some users are not served before the first kill")
             for node in nodes:
                 say(f"  killing {node}{', the master' * (node == cluster.master())}, under {', '.join(users)}")
-                cluster.kill(node)
+                cluster.crash(node)
                 time.sleep(DOWN_SECONDS)
                 wait_until_all_are_served(everybody, f"some users are not served without {node}")
-                cluster.start(node)
+                cluster.restart(node)
                 wait_until(cluster.is_ready, f"{node} has not caught up")
                 time.sleep(RETURN_SECONDS)
             for node in frozen:

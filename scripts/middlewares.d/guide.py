@@ -2,7 +2,7 @@
 import re
 import shlex
 
-from processes import ROOT, Failed, expect
+from harness import ROOT, Failed, expect
 
 
 def page(name: str = "middlewares") -> str:

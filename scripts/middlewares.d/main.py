@@ -17,11 +17,10 @@ import stores
 from applications import APPLICATIONS, USERS, Site
 from compare import Servers
 from crashes import crash
-from processes import Failed, expect, say
+from harness import Failed, expect, say
 from races import Race, login_with_old_cookie, next_login
 from replays import REPLAYS, RULES
 from users import User, is_valid
-from wire import ask
 
 FIRST_PORT = 18001
 # Applications under load at once. More would only wait for the processor, with fewer commands in flight.
@@ -31,7 +30,7 @@ PHASES = {"replay": [*REPLAYS], "race": [*APPLICATIONS], "crashes": [*APPLICATIO
 
 
 def stored_keys() -> set[bytes]:
-    reply = ask(stores.ADDRESS, "KEYS", "*")
+    reply = stores.ask(stores.ADDRESS, "KEYS", "*")
     expect(reply.kind == "*", f"KEYS: {reply}")
     return {key.value for key in reply.value}
 
@@ -206,7 +205,6 @@ class Run:
     @contextlib.contextmanager
     def cluster(self, is_spread: bool) -> Iterator[stores.Cluster]:
         cluster = stores.Cluster(self.options.binaries, self.work / ("spread" if is_spread else "together"), is_spread)
-        cluster.work.mkdir()
         with cluster.running():
             yield cluster
 

@@ -3,7 +3,7 @@ import contextlib
 import copy
 import pathlib
 
-from processes import Failed, expect
+from harness import Failed, expect
 from users import User, is_valid
 
 

@@ -2,16 +2,13 @@
 import contextlib
 import http.client
 import json
-import os
 import pathlib
 import re
-import signal
-import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from processes import ROOT, WAIT_SECONDS, expect, running, say, wait_until, with_our_ports
-from wire import ask
+from harness import ROOT, Nodes, running, sample_configuration, say, wait_until, with_our_ports
+from resp import Reply, TypedConnection
 
 ADDRESS, REFERENCE, SENTINEL = 16379, 16380, 17501
 NODES = {"n1": 17201, "n2": 17202, "n3": 17203}
@@ -23,6 +20,11 @@ SPREAD = """\
 replicas: 3
 database-0: spread
 """
+
+
+def ask(port: int, *command: object) -> Reply:
+    with contextlib.closing(TypedConnection(port)) as connection:
+        return connection.ask(*command)
 
 
 def redis(work: pathlib.Path, port: int) -> contextlib.AbstractContextManager[object]:
@@ -42,34 +44,20 @@ def accepts_writes() -> bool:
     return False
 
 
-class Cluster:
+class Cluster(Nodes):
     """The nodes of the sample configuration, and the haproxy of the failover guide."""
 
     def __init__(self, binaries: pathlib.Path, work: pathlib.Path, is_spread: bool) -> None:
-        self.binaries, self.work, self.is_spread = binaries, work, is_spread
+        super().__init__(work, sample_configuration(10_000) + (SPREAD if is_spread else "database-0: together\n"), binaries)
+        self.is_spread = is_spread
         self.ports = NODES | ({"n4": 17204} if is_spread else {})
-        self.nodes = {name: contextlib.ExitStack() for name in self.ports}
-        self.pids: dict[str, int] = {}
-
-    def start(self, name: str) -> None:
-        command = self.binaries / "holdfastd", "--config", "nodes.yaml", "--node", name, "--data", self.work / name
-        self.pids[name] = self.nodes[name].enter_context(running(self.work, self.ports[name], *command))
-
-    def kill(self, name: str) -> None:
-        self.nodes[name].close()
 
     def command(self, *arguments: str) -> str:
         """Runs `holdfast`, with this cluster's file in place of CONFIG."""
-        words = ["nodes.yaml" if argument == "CONFIG" else argument for argument in arguments]
-        done = subprocess.run(
-            [str(self.binaries / "holdfast"), *words], cwd=self.work, capture_output=True, text=True, check=False,
-            timeout=WAIT_SECONDS,
-        )
-        expect(done.returncode == 0, f"holdfast {' '.join(words)}: {done.stderr[-500:]}")
-        return done.stdout
+        return self.run(self.binaries / "holdfast", *(self.config if word == "CONFIG" else word for word in arguments))
 
     def rules(self) -> list[dict[str, Any]]:
-        return json.loads(self.command("session-keys", "list", "--json", "--config", "CONFIG"))["rules"]
+        return json.loads(self.tool("session-keys list --json"))["rules"]
 
     def prevented(self) -> int:
         return sum(rule["prevented"] for rule in self.rules())
@@ -79,33 +67,20 @@ class Cluster:
         """Kills the leader of database 0, which must be together, and restarts it after the block."""
         name = self.master()
         say(f"  killing {name}, the master, between logout and save")
-        self.kill(name)
+        self.crash(name)
         wait_until(lambda: self.is_down_in_haproxy(name) and accepts_writes(), f"no node replaces {name}")
         yield
-        self.start(name)
+        self.restart(name)
         wait_until(self.is_ready, f"{name} has not caught up")
 
     @contextlib.contextmanager
-    def frozen(self, name: str) -> Iterator[None]:
-        os.kill(self.pids[name], signal.SIGSTOP)
-        try:
-            yield
-        finally:
-            os.kill(self.pids[name], signal.SIGCONT)
-
-    @contextlib.contextmanager
     def running(self) -> Iterator[None]:
-        sample = re.sub(r"(?m)^database-0:.*", "", (ROOT / "cluster-configs/three-node.yaml").read_text())
-        (self.work / "nodes.yaml").write_text(with_our_ports(sample) + (SPREAD if self.is_spread else "database-0: together\n"))
         (self.work / "haproxy.cfg").write_text(with_our_ports((ROOT / "docs/examples/failover/haproxy.cfg").read_text()))
-        self.command("keys", "new", "keys")
-        with contextlib.ExitStack() as stack:
-            for name in self.ports:
-                stack.callback(self.kill, name)
-                self.start(name)
+        with self:
+            self.start()
             wait_until(self.is_ready, "the nodes are not ready")
-            stack.enter_context(running(self.work, ADDRESS, "/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg"))
-            yield
+            with running(self.work, ADDRESS, "/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg"):
+                yield
 
     def is_down_in_haproxy(self, name: str) -> bool:
         states = re.findall(rf"Server holdfast/{name} is (UP|DOWN)", (self.work / f"{ADDRESS}.log").read_text())

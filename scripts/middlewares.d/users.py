@@ -11,7 +11,7 @@ import urllib.parse
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from processes import Failed, expect, wait_until
+from harness import Failed, expect, wait_until
 
 # Longer than any lock of the guide lasts.
 REQUEST_SECONDS = 40

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from resp import encode
+
 FILE = pathlib.Path(__file__).resolve().parents[2] / "Tests/CommandsTests/expensive.txt"
 TRANSACTION_COMMANDS, TRANSACTION_BYTES = 16384, 5 << 20
 # Runs the command in ARGV again and again, each time with the next number. Short of the time limit it returns.
@@ -15,10 +17,6 @@ for number = 1, times do
     redis.pcall(unpack(ARGV))
 end
 """
-
-
-def encode(*arguments: bytes) -> bytes:
-    return b"*%d\r\n" % len(arguments) + b"".join(b"$%d\r\n%s\r\n" % (len(each), each) for each in arguments)
 
 
 class Line(NamedTuple):

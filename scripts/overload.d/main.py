@@ -11,8 +11,10 @@ import tempfile
 import time
 
 import expensive
-from expensive import Line, encode
-from nodes import DATABASE, PORTS, Failed, Nodes, ask, connect, running
+from expensive import Line
+from harness import Failed
+from nodes import DATABASE, PORTS, Nodes, ask, connect, running
+from resp import encode
 
 LINES = expensive.read()
 STATE = [line for line in LINES if line.state_count]

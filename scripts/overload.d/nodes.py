@@ -8,19 +8,15 @@ import threading
 import time
 from collections.abc import Iterator
 
-from expensive import encode
+import harness
+from resp import encode
 
-SAMPLE = pathlib.Path(__file__).resolve().parents[2] / "cluster-configs/three-node.yaml"
 PORTS = (27201, 27202, 27203)
 MEMORY_MIB, TURN_MICROSECONDS = 256, 50_000
 # The allocator keeps the addresses of the memory that it has returned: about five times the limit.
 ADDRESS_SPACE_MIB = 9 * MEMORY_MIB
 # Database 0 is spread, so that requests with many keys are split. This one is together.
 DATABASE = encode(b"SELECT", b"1")
-
-
-class Failed(Exception):
-    """A node has come to harm; the message says how."""
 
 
 def connect(port: int) -> socket.socket:
@@ -66,7 +62,7 @@ class Nodes:
         """Notes what has become worse, and continues if all nodes still run."""
         for number, child in enumerate(self.children, 1):
             if child.poll() is not None:
-                raise Failed(f"node {number} has ended with {child.returncode}, after {after}")
+                raise harness.Failed(f"node {number} has ended with {child.returncode}, after {after}")
         turn = max(map(int, re.findall(rb"longest_turn_cpu_usec:(\d+)", self.info())))
         statuses = "".join(pathlib.Path(f"/proc/{child.pid}/status").read_text() for child in self.children)
         resident = max(map(int, re.findall(r"VmHWM:\s+(\d+)", statuses))) >> 10
@@ -84,25 +80,7 @@ class Nodes:
 
 @contextlib.contextmanager
 def running(binaries: pathlib.Path, work: pathlib.Path) -> Iterator[Nodes]:
-    sample = re.sub(r"\b(7[1-5]0[1-3])\b", r"2\1", SAMPLE.read_text())
     limits = f"limits: {{max-memory: {MEMORY_MIB}MiB, value-bytes: 4MiB}}"
-    (work / "nodes.yaml").write_text(re.sub(r"(?m)^database-0:.*", limits, sample))
-    subprocess.run([binaries / "holdfast", "keys", "new", work / "keys"], capture_output=True, check=True)
-    children = []
-    try:
-        for name in ("n1", "n2", "n3"):
-            with (work / f"{name}.log").open("wb") as log:
-                limit = ["prlimit", f"--as={ADDRESS_SPACE_MIB << 20}", "--core=0"]
-                command = [*limit, str(binaries / "holdfastd"), "--config", "nodes.yaml", "--node", name, "--data", name]
-                children.append(subprocess.Popen(command, cwd=work, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
-        deadline = time.monotonic() + 60
-        ready = [str(binaries / "holdfast"), "ready", "--config", "nodes.yaml"]
-        while subprocess.run(ready, cwd=work, capture_output=True).returncode:
-            if time.monotonic() > deadline or any(child.poll() is not None for child in children):
-                raise Failed("the nodes did not start")
-            time.sleep(0.2)
-        yield Nodes(children)
-    finally:
-        for child in children:
-            child.kill()
-            child.wait()
+    with harness.Nodes(work, harness.sample_configuration(20_000) + limits, binaries) as nodes:
+        nodes.start("prlimit", f"--as={ADDRESS_SPACE_MIB << 20}", "--core=0", binaries / "holdfastd")
+        yield Nodes(list(nodes.children.values()))

@@ -1,7 +1,6 @@
 """The trials of scripts/phones, whose header describes them."""
 import argparse
 import contextlib
-import os
 import pathlib
 import random
 import signal
@@ -10,46 +9,33 @@ import sys
 import tempfile
 import threading
 import time
-import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from device import TIMEOUT, App, Device, Network
-from upgrade_trial import NODES, free_ports, say
+from harness import NODES, ROOT, Nodes, configuration, free_ports, say
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "docs/examples/Phones"
 GRACE = 1
 LOGIN = '{"user": "alice", "password": "demo"}'
 STEP_UP = '{"user": "alice", "password": "demo", "code": "123456"}'
 
 
-def control(*words: str) -> None:
-    subprocess.run([ROOT / "scripts/cluster", *words], check=True, stdout=subprocess.DEVNULL, timeout=300)
-
-
-def start_servers(work: pathlib.Path, stack: contextlib.ExitStack) -> Network:
+def start_servers(work: pathlib.Path, stack: contextlib.ExitStack) -> tuple[Nodes, Network]:
     public, backend, *free = free_ports(2 + 4 * len(NODES))
     network = stack.enter_context(Network(public, backend, [free.pop() for _ in NODES]))
     threading.Thread(target=network.serve_forever, daemon=True).start()
-    lines = [f"cluster-id: {uuid.uuid4()}", "groups: 2", "reactors: 1", "at-rest:", "  keys-file: keys", "gateway:"]
-    lines += ["  trusted-proxies: [127.0.0.1]", f"  public-url: http://127.0.0.1:{public}", "  oauth: on", "nodes:"]
-    for name, port in zip(NODES, network.nodes, strict=True):
-        others = ", ".join(f"{kind}-port: {free.pop()}" for kind in ("cluster", "standalone", "peer"))
-        lines.append(f"  - {{name: {name}, id: {name[1:]}, host: 127.0.0.1, http-port: {port}, {others}}}")
-    config = work / "cluster.yaml"
-    config.write_text("\n".join(lines) + "\n")
-    os.environ["HOLDFAST_STATE"] = str(work)
-    stack.callback(control, "down")
-    control("up", str(config))
-    policy = ["policy", "set", "mobile", "--preset", "mobile", "--grace", str(GRACE), "--config", str(config)]
-    subprocess.check_output([os.environ["HOLDFAST_BIN"] + "/holdfast", *policy], timeout=120)
+    gateway = f"gateway: {{trusted-proxies: [127.0.0.1], public-url: 'http://127.0.0.1:{public}', oauth: on}}"
+    ports = [(free.pop(), free.pop(), free.pop(), http) for http in network.nodes]
+    nodes = Nodes(work, configuration(f"groups: 2\n{gateway}", ports))
+    stack.callback(nodes.stop)
+    nodes.start().tool(f"policy set mobile --preset mobile --grace {GRACE}")
     settings = {"PORT": str(backend), "HOLDFAST_URLS": ",".join(f"http://127.0.0.1:{port}" for port in network.nodes)}
     server = subprocess.Popen(
         [sys.executable, EXAMPLES / "backend.py"], env=settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
     )
     stack.callback(server.kill)
-    return network
+    return nodes, network
 
 
 def pause(phones: list[list[App]], network: Network, kind: str) -> None:
@@ -66,7 +52,7 @@ def pause(phones: list[list[App]], network: Network, kind: str) -> None:
         time.sleep(random.uniform(0, 0.03))
 
 
-def try_pauses(phones: list[list[App]], network: Network, count: int, is_short: bool) -> None:
+def try_pauses(phones: list[list[App]], nodes: Nodes, network: Network, count: int, is_short: bool) -> None:
     finished = threading.Event()
 
     def run(app: App) -> None:
@@ -74,9 +60,9 @@ def try_pauses(phones: list[list[App]], network: Network, count: int, is_short: 
             app.do(random.choice(["refresh", "refresh", "me"]))
 
     def crash(node: str) -> None:
-        control("crash", node)
+        nodes.crash(node)
         time.sleep(2)
-        control("start", node)
+        nodes.restart(node)
 
     kinds = ["brief", "long", "brief", "cut"] + ([] if is_short else ["brief"] * 10 + ["both"])
     devices, pauses, crashes = [apps[0].device for apps in phones], 0, 0
@@ -142,7 +128,7 @@ def main() -> None:
         # Without the package, as in an app that has copied the file.
         sources = [EXAMPLES / "TokenKeeper.swift", ROOT / "scripts/phones.d/main.swift"]
         with subprocess.Popen(["swiftc", "-swift-version", "6", "-wmo", *sources, "-o", work / "app"]) as compiler:
-            network = start_servers(work, stack)
+            nodes, network = start_servers(work, stack)
         assert compiler.returncode == 0, "the phone's program does not compile"
 
         def start(device: Device) -> App:
@@ -153,7 +139,7 @@ def main() -> None:
         phones = [[start(device), start(device)] for device in (Device("plain"), Device("dpop"))]
         for app, _ in phones:
             app.do(LOGIN)
-        try_pauses(phones, network, options.refreshes or (15 if options.short else 10_000), options.short)
+        try_pauses(phones, nodes, network, options.refreshes or (15 if options.short else 10_000), options.short)
         for app, widget in phones:
             try_endings(app, widget, start)
 

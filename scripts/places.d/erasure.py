@@ -1,12 +1,11 @@
 """Checks docs/operations/erasure.md: searches for one person's data before and after each step."""
 import re
-import shutil
 
 import requests  # type: ignore[import]
 from deployment import NODES, expect_status
 from disks import contents
+from harness import expect, say, wait_until
 from pages import CODE
-from processes import expect, say, wait_until
 from webhooks import Receiver, relay, wait_for_report
 from website import Site, expect_equal, serving
 
@@ -67,19 +66,19 @@ def follow(site: Site, line: str, **values: str) -> None:
 
 def restore(site: Site, backup: str, flags: str = "") -> None:
     _, renew, command = CODE["erasure#Remove it from the disks"]
-    site.control("down")
-    shutil.rmtree(site.work / "data-dir")
+    site.wipe()
     follow(site, renew)
     for node in NODES:
         follow(site, f"{command} {flags}", FILE=backup, NODE=node, DIRECTORY=f"data-dir/{node}")
-    site.control("up", str((site.work / "new.yaml").replace(site.work / "cluster.yaml")))
+    (site.work / "new.yaml").replace(site.config)
+    site.start()
     site.wait_for_nodes()
 
 
 def try_erasure(site: Site) -> None:
     (forget,), (backup, *_) = CODE["erasure"], CODE["erasure#Remove it from the disks"]
     ids, bystander = live(site), site.api("sessions", subject="bystander")["id"]
-    disks = site.work / "data-dir"
+    disks = site.data
     follow(site, backup, FILE="before")
     expect_found(contents(site.work / "before"), DATA, "the backup before FORGET")
     for node in NODES:
@@ -94,7 +93,7 @@ def try_erasure(site: Site) -> None:
     expect_found(shown(site, "n3", ids), set(), "the replies of a node that was offline")
     expect_equal([str(site.ask(*command.split(), "AFTER", 0, "COUNT", 1000)).count(SUBJECT)
                   for command in ("SESSION EVENTS *", "HOLDFAST EVENTS")], [0, 1], "events with the subject")
-    expect_found(contents(site.work / "logs"), set(), "the nodes' log messages")
+    expect_found(contents(site.logs), set(), "the nodes' log messages")
     say(f"ok: every node shows {len(DATA)} personal texts before FORGET, and none after it")
 
     for node in NODES:

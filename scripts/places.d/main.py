@@ -7,7 +7,7 @@ import sys
 import tempfile
 
 from erasure import try_erasure
-from processes import say
+from harness import say
 from visits import connect_networks, try_caddy, try_labels, try_networks, try_pool
 from webhooks import try_webhooks
 from website import Site
@@ -27,11 +27,11 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     connect_networks(site)
     try:
-        site.start()
+        site.set_up()
         for part in parts:
             PARTS[part](site)
     finally:
-        site.control("down")
+        site.stop()
     shutil.rmtree(site.work)
 
 

@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Iterator
 
 from deployment import COOKIE, example
-from processes import expect, running, say
+from harness import expect, running, say
 from website import Handler, Site, expect_equal, serving
 
 # The address of the proxy ends with 1, that of the client with 2. 'home6' is in the namespace 'home'.

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator
 
 from deployment import NODES
-from processes import ROOT, expect, say, wait_until
+from harness import ROOT, expect, say, wait_until
 from standardwebhooks import Webhook, WebhookVerificationError  # type: ignore[import]
 from website import Handler, Site, expect_equal, serving
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from deployment import CONFIGURATION, Deployment
-from processes import expect
+from harness import expect
 from resp import Connection
 
 
@@ -20,12 +20,11 @@ def expect_equal(found: object, wanted: object, what: str) -> None:
 
 class Site(Deployment):
     def __init__(self, work: pathlib.Path) -> None:
-        super().__init__(work, uses_caddy=False)
         text = CONFIGURATION.replace("at-rest:", "at-rest:\n  encryption: off")
-        self.write("cluster.yaml", text.replace("gateway:", "gateway:\n  place-header: X-Place"))
+        super().__init__(work, uses_caddy=False, text=text.replace("gateway:", "gateway:\n  place-header: X-Place"))
 
-    def start(self) -> None:
-        super().start()
+    def set_up(self) -> None:
+        super().set_up()
         self.passwords["operator"] = json.loads(self.tool("users add operator --role operator --json"))["password"]
         os.environ.update(HOLDFAST_USER="operator", HOLDFAST_PASSWORD=self.passwords["operator"])
         self.tool("policy set default --places")

@@ -11,9 +11,9 @@ import tempfile
 import time
 from typing import Any
 
+from harness import ROOT, say
 from resp import fields
-from store import NODES, ROOT, Store, expect, time_request, try_old_leaders, try_ports
-from upgrade_trial import say
+from store import NODES, Store, expect, time_request, try_old_leaders, try_ports
 from websockets import connect  # type: ignore
 
 SERVER = str(ROOT / "docs/examples/Sockets/server.py")
@@ -85,7 +85,7 @@ class Trial:
             sessions = await self.issue([["REFRESH", each["refresh-token"]] if "refresh-token" in each
                                          else ["ROTATE", each["id"], "GRACE", "0"] for each in sessions])
         await self.survive(sockets, "two rotations or refreshes")
-        await asyncio.to_thread(lambda: self.store.crash(self.store.control("leader", "user-0")))
+        await asyncio.to_thread(lambda: self.store.crash(self.store.tool("leader user-0").strip()))
         await self.survive(sockets, "a killed leader")
         if not is_short:
             await self.stay(sockets)
@@ -111,7 +111,7 @@ class Trial:
         sessions = await self.issue(logins)
         sockets = await asyncio.gather(*map(self.open, sessions))
         # With two of four nodes, some groups have a quorum.
-        self.store.crash(self.store.running[-1])
+        self.store.crash(max(self.store.children))
         start = time.monotonic()
         say(f"two nodes are dead; waiting {OUTAGE} s ...")
         (entries,) = await asyncio.to_thread(self.store.ask, [["ALIVE", *(each["handle"] for each in sessions)]])
@@ -149,7 +149,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix=".build-sockets-", dir=ROOT) as work:
         store = Store(pathlib.Path(work))
         try:
-            store.start(options.old)
+            store.set_up(options.old)
             if options.old:
                 try_old_leaders(store)
             else:
@@ -159,7 +159,7 @@ def main() -> None:
             store.explain_failure()
             raise
         finally:
-            store.control("down")
+            store.stop()
 
 
 if __name__ == "__main__":

@@ -3,17 +3,14 @@ import base64
 import contextlib
 import http.client
 import json
-import os
 import pathlib
-import subprocess
 import time
 import uuid
 from typing import Any
 
+from harness import PORT_KINDS, Nodes, configuration, free_ports, say
 from resp import Connection, Refused, fields
-from upgrade_trial import free_ports, say
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
 NODES = ("n1", "n2", "n3", "n4")
 
 
@@ -35,26 +32,12 @@ class Client(Connection):
             return str(error).split()[0]
 
 
-class Store:
+class Store(Nodes):
     def __init__(self, work: pathlib.Path) -> None:
-        self.work, self.config = work, work / "cluster.yaml"
         self.spare_port, *free = free_ports(1 + 4 * len(NODES))
-        self.ports = {node: {kind: free.pop() for kind in ("cluster", "standalone", "peer", "http")} for node in NODES}
-        self.running = list(NODES)
+        self.ports = {node: {kind: free.pop() for kind in PORT_KINDS} for node in NODES}
         self.passwords: dict[str, str] = {}
-        text = "cluster-id: 7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0fd\ngroups: 4\nreplicas: 3\nreactors: 1\n"
-        text += "at-rest:\n  keys-file: keys\nnodes:\n"
-        for node in NODES:
-            ports = ", ".join(f"{kind}-port: {port}" for kind, port in self.ports[node].items())
-            text += f"  - {{name: {node}, id: {node[1:]}, host: 127.0.0.1, {ports}}}\n"
-        self.config.write_text(text)
-
-    def control(self, *words: str, programs: str | None = None) -> str:
-        environment = {**os.environ, "HOLDFAST_STATE": str(self.work), "HOLDFAST_BIN": programs or os.environ["HOLDFAST_BIN"]}
-        return subprocess.check_output([ROOT / "scripts/cluster", *words], env=environment, text=True, timeout=300).strip()
-
-    def tool(self, *words: str) -> bytes:
-        return subprocess.check_output([os.environ["HOLDFAST_BIN"] + "/holdfast", *words, "--config", self.config], timeout=120)
+        super().__init__(work, configuration("groups: 4\nreplicas: 3", [ports.values() for ports in self.ports.values()]))
 
     def add_user(self, role: str) -> None:
         # A generated password: an unoptimized node needs seconds to check a chosen one.
@@ -65,8 +48,8 @@ class Store:
         self.add_user("operator")
         self.tool("policy", "end", "default", "--user", "operator", "--password-file", str(self.work / "operator"))
 
-    def start(self, programs: str | None) -> None:
-        self.control("up", str(self.config), programs=programs)
+    def set_up(self, programs: str | None) -> None:
+        self.start(f"{programs or self.binaries}/holdfastd")
         # Under this rule, a check with the handshake's id would end a rotated session.
         self.tool("policy", "set", "default", "--reuse", "end")
         self.add_user("app")
@@ -77,13 +60,9 @@ class Store:
         for log in sorted(self.work.glob("logs/*")):
             say("\n".join([f"the end of {log.name}:", *log.read_text().splitlines()[-15:]]))
 
-    def crash(self, node: str) -> None:
-        self.control("crash", node)
-        self.running.remove(node)
-
     def ask(self, commands: list[list[str]], node: str = "", port: str = "standalone", user: str = "app") -> list[Any]:
         """Sends subcommands of SESSION."""
-        with contextlib.closing(Client(self.ports[node or self.running[0]][port])) as client:
+        with contextlib.closing(Client(self.ports[node or min(self.children)][port])) as client:
             expect(client.ask("AUTH", user, self.passwords[user]), "OK", "a login")
             return [reply for first in range(0, len(commands), 100)
                     for reply in client.ask_all([["SESSION", *words] for words in commands[first:first + 100]])]
@@ -147,8 +126,8 @@ def time_request(store: Store, handles: list[str]) -> None:
 
 
 def try_old_leaders(store: Store) -> None:
-    store.control("crash", "n1")
-    store.control("start", "n1")
+    store.crash("n1")
+    store.restart("n1")
     handles, entries = sample(store)
     for found in store.ask([["ALIVE", *handles], ["ALIVE", "TOUCH", *handles]]):
         others = [entry for entry, wanted in zip(found, entries, strict=True) if entry != wanted]

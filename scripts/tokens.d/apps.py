@@ -11,7 +11,7 @@ import requests  # type: ignore[import]
 import requests_oauthlib  # type: ignore[import]
 from authlib.integrations import requests_client  # type: ignore[import]
 from deployment import NODES, URL, Deployment, expect_status, page
-from processes import expect, say
+from harness import expect, say
 from requests_oauth2client import DPoPKey, DPoPToken, OAuth2Client  # type: ignore[import]
 
 TOKEN_URL, REVOKE_URL = URL + "/auth/token", URL + "/auth/revoke"

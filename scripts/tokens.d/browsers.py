@@ -6,7 +6,7 @@ import time
 from typing import Any
 
 from deployment import COOKIE, URL, Deployment
-from processes import expect, say, wait_until
+from harness import expect, say, wait_until
 
 REFRESH_COOKIE = "__Secure-holdfast-refresh"
 ID_SECONDS = 600

@@ -6,7 +6,7 @@ import time
 import urllib.parse
 
 from deployment import CACHE_SECONDS, NODES, Deployment, example, expect_status, page
-from processes import expect, running, say
+from harness import expect, running, say
 
 URL = "http://127.0.0.1:8000/introspected"
 IDLE_SECONDS = 6

@@ -4,33 +4,24 @@ import http.server
 import json
 import os
 import pathlib
-import subprocess
 import uuid
 from collections.abc import Iterator
 from typing import Any
 
 import requests  # type: ignore[import]
-from processes import ROOT, expect, running, wait_until
+from harness import NODES, ROOT, Nodes, configuration, expect, running, wait_until
 
-NODES = ("n1", "n2", "n3")
 URL = "https://localhost:8000"
 COOKIE = "__Host-session"
 CACHE_SECONDS = 6
-CONFIGURATION = f"""cluster-id: 7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0fc
-groups: 3
-reactors: 1
-at-rest:
-  keys-file: keys
+CONFIGURATION = configuration(f"""groups: 3
 transport: {{peers: tls, clients: both}}
 gateway:
   trusted-proxies: [127.0.0.1]
   public-url: {URL}
   oauth: on
   bound-cookies: on
-  introspection-cache: {CACHE_SECONDS}s
-nodes:
-""" + "".join(f"  - {{name: n{n}, id: {n}, host: 127.0.0.1, cluster-port: 710{n}, standalone-port: 720{n}, "
-              f"peer-port: 730{n}, http-port: 740{n}}}\n" for n in (1, 2, 3))
+  introspection-cache: {CACHE_SECONDS}s""")
 
 
 def example(name: str, changes: dict[str, str]) -> str:
@@ -50,32 +41,21 @@ def expect_status(reply: requests.Response, status: int, what: str) -> None:
     expect(reply.status_code == status, f"{what}: expected {status}, found {reply.status_code} {reply.text:.300}")
 
 
-class Deployment:
-    def __init__(self, work: pathlib.Path, uses_caddy: bool) -> None:
-        self.work, self.uses_caddy = work, uses_caddy
+class Deployment(Nodes):
+    def __init__(self, work: pathlib.Path, uses_caddy: bool, text: str = CONFIGURATION) -> None:
+        super().__init__(work, text)
+        self.uses_caddy = uses_caddy
         self.passwords: dict[str, str] = {}
-        os.environ.update(HOLDFAST_STATE=str(work), HOLDFAST_CONFIG=self.write("cluster.yaml", CONFIGURATION),
-                          REQUESTS_CA_BUNDLE=f"{work}/site.pem", HOME=str(work), no_proxy="*")
+        os.environ.update(HOLDFAST_CONFIG=str(self.config), REQUESTS_CA_BUNDLE=f"{work}/site.pem", HOME=str(work), no_proxy="*")
 
     def write(self, name: str, text: str) -> str:
         (self.work / name).write_text(text)
         return str(self.work / name)
 
-    def run(self, *command: str) -> str:
-        result = subprocess.run(command, cwd=self.work, capture_output=True, text=True, timeout=300)
-        expect(result.returncode == 0, f"{command}: {result.stderr}")
-        return result.stdout
-
-    def control(self, *arguments: str) -> None:
-        self.run(f"{ROOT}/scripts/cluster", *arguments)
-
-    def tool(self, arguments: str) -> str:
-        return self.run(os.environ["HOLDFAST_BIN"] + "/holdfast", *arguments.split())
-
-    def start(self) -> None:
+    def set_up(self) -> None:
         self.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "site.key", "-out", "site.pem",
                  "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost")
-        self.control("up", os.environ["HOLDFAST_CONFIG"])
+        self.start()
         self.write("ca.pem", self.tool("certs ca"))
         self.tool("policy set mobile --preset mobile")
         self.tool("policy set browser --idle 1200 --grace 5")
@@ -93,13 +73,15 @@ class Deployment:
     @contextlib.contextmanager
     def failure(self, verb: str, *nodes: str) -> Iterator[None]:
         """Kills ("crash") or freezes ("stop") nodes for the time of the block."""
-        for node in nodes:
-            self.control(verb, node)
-        try:
-            yield
-        finally:
+        if verb == "stop":
+            with self.frozen(*nodes):
+                yield
+        else:
             for node in nodes:
-                self.control({"crash": "start", "stop": "resume"}[verb], node)
+                self.crash(node)
+            yield
+            for node in nodes:
+                self.restart(node)
         self.wait_for_nodes()
 
     def api(self, path: str, **members: object) -> Any:

@@ -11,7 +11,7 @@ import time
 
 from apps import TOKEN_URL, App, DPoPApp, repeating, summary
 from deployment import URL, Deployment, expect_status
-from processes import expect, say
+from harness import expect, say
 from requests_oauth2client import DPoPKey  # type: ignore[import]
 
 SECONDS = 15

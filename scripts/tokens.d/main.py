@@ -14,7 +14,7 @@ from browsers import try_browser, try_expiry
 from caches import try_introspection
 from deployment import Application, Deployment
 from flood import try_flood
-from processes import say
+from harness import say
 
 PARTS = {"routes": try_routes, "libraries": try_libraries, "flood": try_flood, "introspection": try_introspection,
          "browser": try_browser, "expiry": try_expiry}
@@ -31,7 +31,7 @@ def main() -> None:
     site = Application.site = Deployment(pathlib.Path(tempfile.mkdtemp(prefix="holdfast-tokens-")), options.caddy)
     threading.Thread(target=http.server.ThreadingHTTPServer(("127.0.0.1", 8080), Application).serve_forever, daemon=True).start()
     try:
-        site.start()
+        site.set_up()
         for part in options.parts:
             # That part has its own examples.
             with contextlib.nullcontext(0) if part == "introspection" else site.proxy():
@@ -40,7 +40,7 @@ def main() -> None:
         say(f"the logs are in {site.work}")
         raise
     finally:
-        site.control("down")
+        site.stop()
     shutil.rmtree(site.work)
 
 

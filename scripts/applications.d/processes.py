@@ -1,1 +1,0 @@
-../middlewares.d/processes.py
