@@ -72,6 +72,8 @@ def try_pauses(phones: list[list[App]], nodes: Nodes, network: Network, count: i
     while (stored := min(len(device.tokens) for device in devices)) <= count or pauses < len(kinds):
         pause(phones, network, "brief" if is_short and pauses >= len(kinds) else kinds[pauses % len(kinds)])
         pauses += 1
+        if pauses % 100 == 0:
+            say(f"{stored} of {count} pairs are stored")
         if not is_short and crashes < len(NODES) and stored > count * (crashes + 1) / 4:
             jobs.append(pool.submit(crash, NODES[crashes]))
             crashes += 1
