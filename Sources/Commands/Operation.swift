@@ -75,6 +75,8 @@ package indirect enum Action: Sendable {
     case readSessions(@Sendable (StateMachine, MachineTime) -> RESPValue)
     /// `reply` also gets the leader's clock.
     case validate(ValidateSession, reply: @Sendable (Validation, MachineTime) -> RESPValue)
+    /// A short read that also gets the ids of the group's members, which other nodes may not know.
+    case readGroup(@Sendable (StateMachine, _ members: [UInt64]) -> RESPValue)
     /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
     case backup
 
@@ -90,7 +92,7 @@ package indirect enum Action: Sendable {
         case .readTransaction(let transaction): transaction.calls.allSatisfy(\.suitsFollower)
         case .read(_, let extent): extent != nil
         case .readSessions, .validate: true
-        case .write, .script, .backup: false
+        case .write, .script, .readGroup, .backup: false
         }
     }
 
@@ -99,7 +101,8 @@ package indirect enum Action: Sendable {
     package var isWrite: Bool {
         switch self {
         case .write, .script: true
-        case .readKeys, .readTransaction, .read, .readSessions, .validate, .backup: false
+        case .readKeys, .readTransaction, .read, .readSessions, .validate, .readGroup, .backup:
+            false
         }
     }
 }

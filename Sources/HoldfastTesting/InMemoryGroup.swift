@@ -69,6 +69,7 @@ struct InMemoryGroup {
         case .readKeys, .readTransaction: return .value(action.read(machine.keyspace, now: now))
         case .script: return .value(.error("ERR an in-memory store runs no scripts"))
         case .read(let read, _): return .value(read(machine))
+        case .readGroup(let read): return .value(read(machine, []))
         case .readSessions(let read): return .value(read(machine, now))
         case .validate(let request, let reply):
             // As on a leader: apply the entry that the validation requires, such as a restart of

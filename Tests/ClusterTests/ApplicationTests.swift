@@ -50,6 +50,25 @@ struct ApplicationTests {
         }
     }
 
+    @Test("a node without an application's group still knows how full that is")
+    func placed() async throws {
+        let settings = ["replicas: 3", Company.timing]
+        try await TestCluster.with(nodeCount: 4, settings: settings) { cluster in
+            var company = try Company(cluster)
+            try company.addUser("monitor", "--role monitor")
+            let blog = try company.connect("blog")
+            try await cluster.wait { try blog.ask("SET a 1") == ["OK"] }
+            let bytes = try blog.ask("MEMORY USAGE a")[0]
+            for node in ["n1", "n2", "n3", "n4"] {
+                let monitor = try company.connect("monitor", to: node, standalone: false)
+                try await cluster.wait {
+                    let row = try monitor.ask("HOLDFAST APPS LIST").drop { $0 != "blog" }
+                    return Array(row)[after: "fullest-node"] == bytes
+                }
+            }
+        }
+    }
+
     @Test("the tool refuses what would lose or hand over data, and empties an application")
     func administration() async throws {
         try await TestCluster.with(nodeCount: 1) { cluster in

@@ -61,6 +61,7 @@ private struct Group: Sendable {
         switch action {
         case .write(let command, let reply): reply(machine.apply(command))
         case .read(let read, _): read(machine)
+        case .readGroup(let read): read(machine, [1])
         case .readSessions(let read): read(machine, machine.time)
         case .validate(let request, let reply):
             reply(machine.validate(request, now: machine.time), machine.time)

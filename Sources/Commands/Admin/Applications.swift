@@ -157,11 +157,13 @@ extension RequestReader {
 }
 
 extension Action {
-    /// The reply is one string: the group's `Usage`, and its `ApplicationTable`.
+    /// The reply is one string: the group's `Usage`, its members, and its `ApplicationTable`.
     static var usage: Action {
-        .read { machine in
+        .readGroup { machine, members in
             var writer = ByteWriter(capacity: 256)
             machine.usage.encode(into: &writer)
+            writer.writeCount(members.count)
+            for member in members { writer.writeVarint(member) }
             machine.applications.encode(into: &writer)
             return .bulk(writer.bytes[...])
         }

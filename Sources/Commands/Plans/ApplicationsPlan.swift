@@ -17,7 +17,8 @@ package final class ApplicationsPlan: Plan {
 
     private let request: ApplicationsRequest
     private let groupCount: Int
-    private let groupsByNode: [[Int]]
+    /// A limit applies to each node.
+    private var groupsByNode: [UInt64: [Int]] = [:]
     private let write: (ApplicationChange) -> KeyedOperation
     private let recordEmptying: (String) -> KeyedOperation
     private var steps: [Step] = []
@@ -26,16 +27,14 @@ package final class ApplicationsPlan: Plan {
     private var table = ApplicationTable()
     private var failure: ErrorReply?
 
-    /// A limit applies to each node, so `groupsByNode` has the groups that each node holds. `write`
-    /// returns the step that stores a change, and `recordEmptying` that for the audit trail.
+    /// `write` returns the step that stores a change, and `recordEmptying` that of an event.
     package init(
         _ request: ApplicationsRequest,
         groupCount: Int,
-        groupsByNode: [[Int]],
         write: @escaping (ApplicationChange) -> KeyedOperation,
         recordEmptying: @escaping (_ name: String) -> KeyedOperation
     ) {
-        (self.request, self.groupCount, self.groupsByNode) = (request, groupCount, groupsByNode)
+        (self.request, self.groupCount) = (request, groupCount)
         self.write = write
         self.recordEmptying = recordEmptying
         usage = Array(repeating: .zero, count: groupCount)
@@ -68,6 +67,9 @@ package final class ApplicationsPlan: Plan {
         var reader = ByteReader(bytes)
         do {
             usage[group] = try Usage(from: &reader)
+            for _ in 0..<(try reader.readCount(limit: bytes.count)) {
+                groupsByNode[try reader.readVarint(), default: []].append(group)
+            }
             if group == 0 { table = try ApplicationTable(from: &reader) }
         } catch {
             failure = .unexpectedReply
@@ -78,7 +80,7 @@ package final class ApplicationsPlan: Plan {
 
     private func bytesOnFullestNode(of scope: ApplicationScope) -> Int {
         let byGroup = usage.map { $0.memoryBytes(of: scope) }
-        return groupsByNode.map { $0.reduce(0) { $0 + byGroup[$1] } }.max() ?? 0
+        return groupsByNode.values.map { $0.reduce(0) { $0 + byGroup[$1] } }.max() ?? 0
     }
 
     private func decide() throws(ErrorReply) -> PlanMove {

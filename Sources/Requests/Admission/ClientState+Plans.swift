@@ -171,13 +171,7 @@ extension ClientState {
         -> ApplicationsPlan
     {
         guard !host.hasMember(below: .fourth) else { throw .oldLevel(needing: .fourth) }
-        let entries = host.leaders.entries
-        let placed = Set(entries.flatMap(\.members)).map { member in
-            entries.indices.filter { entries[$0].members.contains(member) }
-        }
-        let held = node.isPlaced ? placed : [Array(entries.indices)]
-        return ApplicationsPlan(request, groupCount: node.groupCount, groupsByNode: held) {
-            change in
+        return ApplicationsPlan(request, groupCount: node.groupCount) { change in
             var step = KeyedOperation(slot: 0, action: .write(.applications(change)) { $0.reply })
             step.reach = .anyNode
             return self.withRequester(step, frame)

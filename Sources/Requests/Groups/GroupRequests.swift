@@ -110,7 +110,7 @@ package final class GroupRequests {
             if replica.isLeader, replica.machine.level.hasRedisCommands { return .script }
             // A script waits for a leader, and for its state, as a read does.
             submit(.read, for: request, to: &replica, into: &effects)
-        case .readKeys, .readTransaction, .read, .readSessions, .backup:
+        case .readKeys, .readTransaction, .read, .readSessions, .readGroup, .backup:
             read(request, at: &replica, into: &effects)
         }
         return .accepted
@@ -295,6 +295,10 @@ package final class GroupRequests {
         if request.action.isScript { return (.script(pending.answer, pending.token), nil) }
         switch pending.answer {
         case .readable(let lease):
+            if case .readGroup(let read) = request.action {
+                let members = replica.raft.membership.members.map(\.id.rawValue)
+                return (.result(.value(read(replica.machine, members))), lease)
+            }
             var verdict = Verdict.backup
             replica.withMachine { verdict = Self.read(request.action, in: $0, now: now) }
             return (verdict, lease)
