@@ -211,19 +211,20 @@ private struct ListedApp {
             "sessions": .number(sessions), "keys": .number(keys),
             "memoryBytes": .number(number("memory")),
             "memoryBytesMax": .number(number("max-memory")),
+            "fullestNodeBytes": .number(number("fullest-node")),
         ]
     }
 
     static func table(_ apps: [ListedApp]) -> [String] {
-        columns(
-            [["app", "sessions", "keys", "memory", "max-memory", "databases"]] + apps.map(\.row)
-        )
+        let heads = ["app", "sessions", "keys", "memory", "fullest-node", "max-memory", "databases"]
+        return columns([heads] + apps.map(\.row))
     }
 
     private var row: [String] {
         let limit = number("max-memory")
         return [
             name, "\(sessions)", "\(keys)", "\(ByteSize(bytes: number("memory")))",
+            "\(ByteSize(bytes: number("fullest-node")))",
             limit == 0 ? "-" : "\(ByteSize(bytes: limit))",
             databases.isEmpty ? "-" : databases.map(String.init).joined(separator: ","),
         ]

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 import time
 import uuid
 from pathlib import Path
@@ -171,6 +172,11 @@ def run_backup_job(cluster: StatefulSet, sessions: int) -> None:
     expect(json.loads(job.run("holdfast", "verify", file, "--json"))["sessions"] >= sessions, "the job's backup lacks sessions")
 
 
+def is_listening(address: str, port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex((address, port)) == 0
+
+
 def replace_lost_volume(cluster: StatefulSet, files: dict[str, str]) -> None:
     """Follows docs/operations/containers.md."""
     first, lost, _ = cluster.pods
@@ -182,6 +188,8 @@ def replace_lost_volume(cluster: StatefulSet, files: dict[str, str]) -> None:
     cluster.project(files | {"holdfast.yaml": files["holdfast.yaml"].replace("    id: 2\n", "    id: 4\n    join: true\n")})
     lost.start()
     wait_for("the new node to be alive", lambda: cluster.passes(lost, "startup"))
+    # A node is alive before it opens its other ports.
+    wait_for("the new node to listen", lambda: is_listening(lost.host.address, 7101))
     lost.run("holdfast", "members", "replace", "--node", lost.name, "--by", lost.name)
     cluster.wait_until_ready()
     # The new node must be a full member: the cluster survives without another one.
