@@ -216,7 +216,9 @@ private struct ListedApp {
     }
 
     static func table(_ apps: [ListedApp]) -> [String] {
-        let heads = ["app", "sessions", "keys", "memory", "fullest-node", "max-memory", "databases"]
+        let heads = [
+            "app", "sessions", "keys", "memory", "fullest-node", "max-memory", "databases",
+        ]
         return columns([heads] + apps.map(\.row))
     }
 
