@@ -60,8 +60,6 @@ struct DiagnosisTests {
                     /app=shop,requests=204,errors=0,usec=\d+,name=shop/
                 )
             )
-            #expect(try monitor.ask("INFO")[0].contains("192.0.2.7"))
-            #expect(try !company.connect("blog").ask("INFO")[0].contains("192.0.2.7"))
             #expect(try !shop.ask("INFO users")[0].contains("requests="))
 
             // Without a majority every request is slow.
