@@ -244,7 +244,10 @@ final class TestCluster {
             environment: environment
         )
         let code = process.wait()
-        return (code, try String(contentsOfFile: output, encoding: .utf8))
+        // Whether this line of standard error appears depends on the machine's speed.
+        let notice = "holdfast: waiting for the cluster to answer\n"
+        let text = try String(contentsOfFile: output, encoding: .utf8)
+        return (code, text.replacingOccurrences(of: notice, with: ""))
     }
 
     /// Returns the log of a node since its first startup.
