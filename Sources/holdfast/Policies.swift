@@ -236,14 +236,15 @@ extension Policy {
     fileprivate var report: Report { Report(rows) }
 
     fileprivate var rows: [(name: String, value: Report.Value)] {
-        func seconds(_ duration: Duration?) -> Report.Value {
-            duration.map { .number($0.components.seconds) } ?? .none
+        func seconds(_ duration: Duration?, or absent: Report.Value = .none) -> Report.Value {
+            duration.map { .number($0.components.seconds) } ?? absent
         }
         var rows: [(name: String, value: Report.Value)] = [
-            ("name", .text(name)), ("idle", seconds(idle)), ("ttl", seconds(lifetime)),
+            ("name", .text(name)), ("idle", seconds(idle, or: .unset)),
+            ("ttl", seconds(lifetime, or: .unset)),
             ("max", cap.map { .text($0.text) } ?? .none), ("rotate", seconds(rotateAfter)),
-            ("grace", seconds(grace)), ("reuse", .text(reuse.rawValue)),
-            ("remember", seconds(remember)), ("ip", .text(address.rawValue)),
+            ("grace", seconds(grace, or: .unset)), ("reuse", .text(reuse.rawValue)),
+            ("remember", seconds(remember, or: .unset)), ("ip", .text(address.rawValue)),
             ("agent", .text(agent.rawValue)), ("proof", seconds(proofEvery)),
             ("mismatch", .text(mismatch.rawValue)), ("refresh", seconds(tokenLifetime)),
         ]
@@ -292,7 +293,7 @@ extension Policy {
         }
         if let remember {
             let effective = max(remember, Duration.seconds(RequestBounds.rememberSecondsMin))
-            lines.append("  is remembered for \(Self.text(effective)) after it was ended")
+            lines.append("  is remembered for at least \(Self.text(effective)) after it was ended")
         }
         return lines
     }

@@ -16,6 +16,8 @@ struct Report {
         case time(Timestamp)
         /// No value: "never" in text, `null` in JSON.
         case none
+        /// No value, so that another applies: "default" in text, `null` in JSON.
+        case unset
         case fields(SessionFields)
         case bytes([UInt8])
     }
@@ -102,6 +104,7 @@ struct Report {
             case .number(let number): return [name + "\(number)"]
             case .time(let time): return [name + Self.relativeText(time)]
             case .none: return [name + "never"]
+            case .unset: return [name + "default"]
             case .fields(let fields):
                 return fields.map { "  " + $0.name.padded(16) + TerminalText.line($0.value) }
             }
@@ -116,7 +119,7 @@ struct Report {
                 case .bytes(let bytes): String(decoding: bytes, as: UTF8.self).quoted
                 case .number(let number): "\(number)"
                 case .time(let time): "\(time.millisecondsSince1970)"
-                case .none: "null"
+                case .none, .unset: "null"
                 case .fields(let fields): Report(fields: fields).json
                 }
             return row.name.quoted + ":" + value

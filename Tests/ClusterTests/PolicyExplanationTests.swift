@@ -13,10 +13,16 @@ struct PolicyExplanationTests {
         policy.grace = .seconds(3_600)
         policy.remember = .seconds(60)
         #expect(policy.explanation().contains("  accepts its previous id for at most 10 minutes"))
-        #expect(policy.explanation().contains("  is remembered for 10 minutes after it was ended"))
+        #expect(
+            policy.explanation().contains(
+                "  is remembered for at least 10 minutes after it was ended"
+            )
+        )
         policy.grace = .seconds(60)
         policy.remember = .seconds(3_600)
         #expect(policy.explanation().contains("  accepts its previous id for at most 1 minute"))
-        #expect(policy.explanation().contains("  is remembered for 1 hour after it was ended"))
+        #expect(
+            policy.explanation().contains("  is remembered for at least 1 hour after it was ended")
+        )
     }
 }
