@@ -7,7 +7,8 @@
 //         policy `default` from the limit on policies
 //     3   a user can have two passwords; one log tag for all Redis commands (`Call`); refresh
 //         tokens, keys for retries, guests; rotations have no limit, and their secrets are erased
-//     4   `Price.budget` limits transactions; a leader can limit the memory that a command adds
+//     4   `Price.budget` limits transactions; a leader can limit the memory that a command adds;
+//         session keys, lists, DPoP and bound cookies, places, known devices, erasure, applications
 
 /// A cluster's level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {

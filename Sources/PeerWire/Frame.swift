@@ -17,7 +17,8 @@
 //       read       group | term | BodyTag:1 | the fields of a readRequest or readResponse
 //     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none),
 //                  and from version 3: isMemoryFull:1 | founders:4 | count | leads,
-//                  and from version 4: cluster port:2 | standalone port:2 | peer port:2
+//                  and from version 4: cluster port:2 | standalone port:2 | peer port:2 |
+//                  count | bytes of applications
 //       lead       group | term | level:1 | excluded at (index, 0 for not) | count | events
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
@@ -55,6 +56,8 @@ package struct Notice: Hashable, Sendable {
     package var leads: [Lead] = []
     /// The ports at which the sender listens; `nil` before version 4.
     package var ports: Ports?
+    /// What the sender stores of the applications with a limit, by number, if groups are placed.
+    package var applicationBytes: [Int] = []
 
     package struct Ports: Hashable, Sendable {
         package var cluster: UInt16

@@ -126,6 +126,9 @@ package struct FrameDecoder: Sendable {
             standalone: reader.readUInt16(),
             peer: reader.readUInt16()
         )
+        for _ in 0..<(try reader.readCount(limit: Limits.applicationsMax)) {
+            notice.applicationBytes.append(try reader.readCount(limit: Limits.applicationBytesMax))
+        }
         return notice
     }
 

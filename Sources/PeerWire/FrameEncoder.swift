@@ -119,6 +119,8 @@ package struct FrameEncoder: Sendable {
             scratch.write(notice.ports?.cluster ?? 0)
             scratch.write(notice.ports?.standalone ?? 0)
             scratch.write(notice.ports?.peer ?? 0)
+            scratch.writeCount(notice.applicationBytes.count)
+            for bytes in notice.applicationBytes { scratch.writeCount(bytes) }
         }
         finish(into: &buffer)
         return .written

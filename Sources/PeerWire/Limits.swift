@@ -20,6 +20,9 @@ package enum Limits {
     package static let heartbeatsMax = 4_096
     /// Maximum counts of events in a lead of a notice. This release sends eleven.
     package static let eventKindsMax = 16
+    /// Maximum applications in a notice, and the bytes of each: far from an overflow.
+    package static let applicationsMax = 256
+    package static let applicationBytesMax = 1 << 50
     /// Maximum memory that a receiver reserves ahead for the rest of an incomplete frame. The
     /// announced length may be damaged or forged, so it must not cause a large allocation.
     package static let reserveBytesMax = 1024 * 1024

@@ -16,7 +16,8 @@ struct AppsCommand: AsyncParsableCommand {
             An application has its own subjects, sessions, databases, channels, events and limit \
             on memory. Its users ('holdfast users add --app') reach nothing else. All other users \
             and databases belong to the application 'default'. Exit codes: 0 done, 1 refused, 64 \
-            wrong arguments, 69 the cluster could not be reached.
+            wrong arguments, 69 the cluster could not be reached, or a node has not confirmed a \
+            change of databases.
             """,
         subcommands: [AppsAdd.self, AppsSet.self, AppsList.self, AppsEmpty.self, AppsRemove.self]
     )
@@ -43,14 +44,17 @@ struct AppSettings: ParsableArguments {
     }
 
     /// Makes the change, and shows the application.
-    fileprivate func send(_ verb: String, _ options: UserOptions, isForced: Bool = false) async {
+    fileprivate func send(_ verb: String, _ options: UserOptions, isForced: Bool = false)
+        async throws
+    {
         var arguments = ["APPS", verb, name]
         if let databases { arguments += ["DATABASES", databases] }
         if let size = maxMemory.flatMap(ByteSize.init) {
             arguments += ["MAXMEMORY", "\(size.bytes)"]
         }
-        let cluster = await options.change(arguments + (isForced ? ["FORCE"] : []))
-        let changed = await cluster.apps().filter { $0.name == name }
+        let changed = try await options.change(name, arguments, isForced: isForced).apps.filter {
+            $0.name == name
+        }
         printOutput(options.json ? changed.map(\.json.encoded) : ListedApp.table(changed))
     }
 }
@@ -64,7 +68,7 @@ struct AppsAdd: AsyncParsableCommand {
     @OptionGroup var options: UserOptions
     @OptionGroup var settings: AppSettings
 
-    func run() async { await settings.send("ADD", options) }
+    func run() async throws { try await settings.send("ADD", options) }
 }
 
 struct AppsSet: AsyncParsableCommand {
@@ -84,7 +88,7 @@ struct AppsSet: AsyncParsableCommand {
         throw ValidationError("give --databases or --max-memory")
     }
 
-    func run() async { await settings.send("SET", options, isForced: force) }
+    func run() async throws { try await settings.send("SET", options, isForced: force) }
 }
 
 struct AppsList: AsyncParsableCommand {
@@ -96,7 +100,7 @@ struct AppsList: AsyncParsableCommand {
     @OptionGroup var options: UserOptions
 
     func run() async {
-        let apps = await options.cluster.connect().apps()
+        let apps = await options.cluster.connect().listing().apps
         let json: JSON = ["apps": .list(apps.map(\.json))]
         printOutput(options.json ? [json.encoded] : ListedApp.table(apps))
     }
@@ -143,7 +147,7 @@ struct AppsEmpty: AsyncParsableCommand {
     }
 
     private func find(in cluster: KnownCluster) async throws -> ListedApp {
-        if let app = await cluster.apps().first(where: { $0.name == name }) { return app }
+        if let app = await cluster.listing().apps.first(where: { $0.name == name }) { return app }
         reportError("no application '\(name)'; see 'holdfast apps list'")
         throw ExitCode(1)
     }
@@ -160,35 +164,90 @@ struct AppsRemove: AsyncParsableCommand {
     @Argument(help: "The application's name.")
     var name: String
 
-    func run() async {
-        await options.change(["APPS", "REMOVE", name])
+    func run() async throws {
+        try await options.change(name, ["APPS", "REMOVE", name])
         options.show(name, "is removed")
     }
 }
 
 extension UserOptions {
-    /// Changes the applications, and waits until the nodes know the change.
+    /// Changes an application, and waits until the nodes know the change.
     @discardableResult
-    fileprivate func change(_ arguments: [String]) async -> KnownCluster {
+    fileprivate func change(_ name: String, _ arguments: [String], isForced: Bool = false)
+        async throws -> Listing
+    {
         let known = await cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
-        await known.require(arguments)
-        await wait(watch, for: known, changing: "applications")
-        return known
+        let old = await known.listing().databases(of: name)
+        await known.require(arguments + (isForced ? ["FORCE"] : []), timeout: .seconds(30))
+        let stored = await known.listing()
+        let new = stored.databases(of: name)
+        guard new != old else {
+            await wait(watch, for: known, changing: "applications")
+            return stored
+        }
+        await requireAllNodes(of: known, watch)
+        // The cluster looked for keys while the application could still write.
+        let settled = await known.listing()
+        let returned = settled.databasesWithKeys.filter { old.contains($0) && !new.contains($0) }
+        guard !isForced, let database = returned.first else { return settled }
+        reportError(
+            "the change is stored, but database \(database) got keys while it went to 'default'. "
+                + "If they belong to '\(name)', give it that database again"
+        )
+        throw ExitCode(1)
+    }
+
+    /// Ends the process unless all nodes confirm the change within six waits.
+    private func requireAllNodes(of known: KnownCluster, _ watch: UserChangeWatch) async {
+        var watch = watch
+        for round in 0..<6 {
+            if round == 1 { reportError("waiting for the cluster to answer") }
+            await watch.wait(for: known)
+            if watch.unconfirmed.isEmpty { return }
+        }
+        fail(
+            .unavailable(
+                "the change is stored, but these nodes may still admit the previous owner of a "
+                    + "database; restart them before the new one uses it: "
+                    + watch.unconfirmed.joined(separator: "; ")
+            )
+        )
     }
 }
 
 extension KnownCluster {
-    /// Whether any but `default`, which is the first, has a database.
+    /// Whether any but `default`, which is the first, is known to have a database.
     var hasApplicationWithDatabase: Bool {
-        get async { await apps().dropFirst().contains { !$0.databases.isEmpty } }
+        get async {
+            let listing = (try? await administer(["APPS", "LIST"])).flatMap(Listing.init)
+            return listing?.apps.dropFirst().contains { !$0.databases.isEmpty } == true
+        }
     }
 
-    fileprivate func apps() async -> [ListedApp] {
-        guard case .array(let items)? = ReplyFields(await require(["APPS", "LIST"]))["apps"]
+    fileprivate func listing() async -> Listing {
+        guard let listing = Listing(await require(["APPS", "LIST"]))
         else { fail(.unavailable("the reply is no list of applications: is it holdfastd?")) }
-        return items.map { ListedApp(fields: ReplyFields($0)) }
+        return listing
     }
+}
+
+/// The reply to HOLDFAST APPS LIST.
+private struct Listing {
+    let apps: [ListedApp]
+    let databasesWithKeys: [Int64]
+
+    init?(_ reply: RESPValue) {
+        let fields = ReplyFields(reply)
+        guard case .array(let apps)? = fields["apps"],
+            case .array(let databases)? = fields["databases"]
+        else { return nil }
+        self.apps = apps.map { ListedApp(fields: ReplyFields($0)) }
+        databasesWithKeys = databases.compactMap { ReplyFields($0).number("database") }
+            .map(Int64.init(clamping:))
+    }
+
+    func databases(of name: String) -> [Int64] { apps.first { $0.name == name }?.databases ?? [] }
 }
 
 private struct ListedApp {

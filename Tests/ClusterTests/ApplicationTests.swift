@@ -1,5 +1,6 @@
 // Applications on a real cluster: their limits, the gateway, a restore, and the tool's refusals.
 
+import ClusterStatus
 import Foundation
 import Testing
 
@@ -66,6 +67,61 @@ struct ApplicationTests {
                     return Array(row)[after: "fullest-node"] == bytes
                 }
             }
+        }
+    }
+
+    @Test("a share holds on a follower that has more of the application than the leader")
+    func fullerFollower() async throws {
+        let settings = ["replicas: 3", Company.timing]
+        try await TestCluster.with(nodeCount: 4, groupCount: 4, settings: settings) { cluster in
+            // Database n is in group n. Any two groups have two nodes in common.
+            var (first, second) = (0, 0)
+            try await cluster.wait(or: "each leader has all groups") {
+                let status = await ClusterStatus.fetch(cluster.configuration)
+                for led in 1...3 {
+                    for other in 1...3 where status.leader(of: led)?.groups[other].last == 0 {
+                        (first, second) = (other, led)
+                    }
+                }
+                return first > 0
+            }
+            let added = try cluster.holdfast(
+                ["apps", "set", "default", "--max-memory", "64KiB"] + [
+                    "--config", cluster.configurationPath,
+                ]
+            )
+            try #require(added.code == 0, "\(added.text)")
+            let client = try RawClient(port: cluster.port(of: "n1"), seconds: 30)
+            let write = "SET a " + String(repeating: "v", count: 40_000)
+            #expect(try client.ask("SELECT \(first)") + client.ask(write) == ["OK", "OK"])
+            try client.ask("SELECT \(second)")
+            try await cluster.wait(or: "the share is exceeded") {
+                try client.ask("DEL a")
+                return try client.ask(write)[0].hasPrefix("-OOM this application's share")
+            }
+            #expect(try client.ask("FLUSHALL") == ["OK"])
+            try await cluster.wait { try client.ask(write) == ["OK"] }
+        }
+    }
+
+    @Test("no database changes hands while a node is frozen")
+    func frozenNode() async throws {
+        try await TestCluster.with(groupCount: 1, settings: ["timing: {election: 3s}"]) { cluster in
+            let admin = try RawClient(port: cluster.clusterPort(of: "n1"), seconds: 60)
+            let previous = try RawClient(port: cluster.port(of: "n3"), seconds: 60)
+            #expect(try previous.ask("SELECT 7") == ["OK"])
+            #expect(try admin.ask("HOLDFAST APPS ADD shop") == ["OK"])
+            try cluster.freeze("n3")
+            try await cluster.wait { try admin.ask("HOLDFAST APPS SET shop MAXMEMORY 0") == ["OK"] }
+            let refusal = try admin.ask("HOLDFAST APPS SET shop DATABASES 7 FORCE")[0]
+            #expect(refusal.hasPrefix("-ERR node 3 does not answer"))
+            try cluster.signal("n3", SIGCONT)
+            try await cluster.wait { try previous.ask("SET a 1") == ["OK"] }
+            let given = try cluster.holdfast(
+                ["apps", "set", "shop", "--databases", "7", "--config", cluster.configurationPath]
+            )
+            #expect(given.code == 0, "\(given.text)")
+            #expect(try previous.ask("GET a")[0].hasPrefix("-NOPERM"))
         }
     }
 
@@ -182,8 +238,11 @@ struct ApplicationTests {
                 try client.ask("SET sess:1 \(user)")
                 return try (0..<8).map { try client.ask("SESSION CREATE user-\($0)")[after: "id"] }
             }
-            let (file, list) = (cluster.data("backup"), cluster.data("list"))
+            let (file, list) = (cluster.data("backup.hfbk"), cluster.data("list"))
             #expect(try cluster.backup(to: file).code == 0)
+            #expect(
+                try company.tool("verify \(cluster.directory)", exits: 64).contains("name one of")
+            )
             for (user, own) in zip(users, ids) {
                 #expect(try company.connect(user).ask("SESSION REVOKE \(own[0])") == ["1"])
             }

@@ -92,6 +92,18 @@ extension TestCluster {
 
 @Suite("The sources of an import")
 struct ImportSourceTests {
+    @Test("the keys go to the application of HOLDFAST_USER")
+    func application() async throws {
+        try await TestCluster.withNode { cluster, _ in
+            let (redis, company) = (try await Redis(cluster), try Company(cluster))
+            try ask(redis.port, "SET a 1")
+            try company.tool("import \(redis.url)", as: "shop")
+            #expect(try company.connect("shop").ask("GET a") == ["1"])
+            #expect(try company.connect("default").ask("GET a") == ["nil"])
+            withExtendedLifetime(redis) {}
+        }
+    }
+
     @Test("logouts arrive after writes here, and after the import has ended")
     func logouts() async throws {
         try await TestCluster.withNode { cluster, here in

@@ -144,7 +144,10 @@ private func placedNotice(_ version: CodecVersion) -> Frame {
         recordedIncarnation: nil
     )
     (notice.isMemoryFull, notice.founders) = (true, 0xdead_beef)
-    if version >= .v4 { notice.ports = Notice.Ports(cluster: 1, standalone: 300, peer: 65_535) }
+    if version >= .v4 {
+        notice.ports = Notice.Ports(cluster: 1, standalone: 300, peer: 65_535)
+        notice.applicationBytes = [0, 1 << 40]
+    }
     notice.leads = [nil, LogPosition(term: Term(7), index: LogIndex(900))].map {
         Notice.Lead(
             group: GroupID(300),

@@ -1,5 +1,8 @@
 // The plan of HOLDFAST APPS. It first asks all groups what they store. From that it answers LIST,
 // or checks a change before the first group gets it, or empties an application in each group.
+//
+// Each node checks its clients with its own copy of the table. One that is frozen or cut off would
+// still admit a database's previous owner, so a database changes hands only if all nodes answer.
 
 import Bytes
 package import HoldfastWire
@@ -9,6 +12,7 @@ package import StateMachine
 package final class ApplicationsPlan: Plan {
     private enum Step {
         case usage(group: Int)
+        case ping(node: UInt64, before: ApplicationChange)
         case change
         case recordEmptying(ApplicationID)
         case end(ApplicationID, group: Int)
@@ -17,6 +21,7 @@ package final class ApplicationsPlan: Plan {
 
     private let request: ApplicationsRequest
     private let groupCount: Int
+    private let localNode: UInt64
     /// A limit applies to each node.
     private var groupsByNode: [UInt64: [Int]] = [:]
     private let write: (ApplicationChange) -> KeyedOperation
@@ -31,10 +36,11 @@ package final class ApplicationsPlan: Plan {
     package init(
         _ request: ApplicationsRequest,
         groupCount: Int,
+        localNode: UInt64,
         write: @escaping (ApplicationChange) -> KeyedOperation,
         recordEmptying: @escaping (_ name: String) -> KeyedOperation
     ) {
-        (self.request, self.groupCount) = (request, groupCount)
+        (self.request, self.groupCount, self.localNode) = (request, groupCount, localNode)
         self.write = write
         self.recordEmptying = recordEmptying
         usage = Array(repeating: .zero, count: groupCount)
@@ -53,12 +59,19 @@ package final class ApplicationsPlan: Plan {
         case (.end(let id, let group), .integer(let next)):
             if next > 0 { return .fork([end(id, in: group, from: Int(clamping: next))]) }
         case (.flush, .ok): break
+        case (.ping(let node, _), _):
+            guard reply.asError != nil else { break }
+            failure = ErrorReply(
+                "ERR node \(node) does not answer, and could go on admitting the previous owner "
+                    + "of a database; start or remove that node first (see 'holdfast status')"
+            )
         case (.usage, _): failure = reply.asError ?? .unexpectedReply
         case (.end, _), (.flush, _):
             failure = .unknown("not all groups have answered", detail: reply.asError?.cause ?? "")
         }
         guard openCount == 0 else { return .fork([]) }
         if let failure { return .reply(RESPValue(failure)) }
+        if case .ping(_, let change) = steps[number] { return store(change) }
         guard case .usage = steps[number] else { return .reply(.ok) }
         do { return try decide() } catch { return .reply(RESPValue(error)) }
     }
@@ -92,10 +105,29 @@ package final class ApplicationsPlan: Plan {
             openCount += 1
             return .fork([recordEmptying(name)])
         case .change(let change, let isForced):
-            try check(change, isForced: isForced)
-            steps.append(.change)
-            return .fork([write(change)])
+            var changed = table
+            let id = try changed.apply(change)
+            try check(id, in: changed, isForced: isForced)
+            let others = groupsByNode.keys.filter { $0 != localNode }.sorted()
+            guard changed[id]?.databases ?? [] != table[id]?.databases ?? [], !others.isEmpty
+            else { return store(change) }
+            return .fork(others.map { ping($0, before: change) })
         }
+    }
+
+    private func store(_ change: ApplicationChange) -> PlanMove {
+        steps.append(.change)
+        return .fork([write(change)])
+    }
+
+    private func ping(_ node: UInt64, before change: ApplicationChange) -> KeyedOperation {
+        steps.append(.ping(node: node, before: change))
+        openCount += 1
+        // Only the frame is sent. The action says that it may be repeated.
+        var operation = KeyedOperation(slot: 0, action: .usage)
+        operation.frame = RequestFrame(arguments: [Array("PING".utf8)])
+        operation.reach = .node(node)
+        return operation
     }
 
     private func empty(_ id: ApplicationID) -> PlanMove {
@@ -106,16 +138,18 @@ package final class ApplicationsPlan: Plan {
     }
 
     /// Refuses a change that would take data from an application, or fill it at once.
-    private func check(_ change: ApplicationChange, isForced: Bool) throws(ErrorReply) {
-        var changed = table
-        let (id, total) = (try changed.apply(change), total)
+    private func check(_ id: ApplicationID, in changed: ApplicationTable, isForced: Bool)
+        throws(ErrorReply)
+    {
+        let total = total
         let (name, old) = (changed.name(of: id), table[id]?.databases ?? [])
         guard let new = changed[id] else {
             let (sessions, keys) = (total.sessions(of: id), total.keys(of: table.scope(of: id)))
             guard sessions.count + keys.count > 0 else { return }
             throw ErrorReply(
                 "ERR '\(name)' has \(sessions.count) sessions and \(keys.count) keys; 'holdfast "
-                    + "apps empty \(name)' deletes them"
+                    + "apps empty \(name)' deletes them, and 'holdfast apps set \(name) "
+                    + "--databases \"\" --force' gives the keys to 'default'"
             )
         }
         for database in old where !isForced && total.databases[Int(database)].count > 0 {

@@ -102,7 +102,8 @@ struct HttpLogin {
     /// Returns the problem if a trusted proxy names an application's user instead of a path. Its
     /// check must not run in `default`. Nor may the login choose: it may be the browser's header.
     func ambiguity(ofTrusted request: HttpRequest) -> String? {
-        guard !node.users.applications.isSingle else { return nil }
+        guard request.headers["Authorization"].first != nil, !node.users.applications.isSingle
+        else { return nil }
         let users = Self.readings(of: request, from: .basic, node.users).compactMap {
             node.users.user(named: $0.name)
         }

@@ -155,6 +155,11 @@ final class NodeContext: Sendable {
         notice.founders = foundersChecksum
         notice.leads = board.leads(for: peer)
         notice.ports = members.configuredPorts(of: id)
+        if board.isPlaced {
+            notice.applicationBytes = applicationMemory.withLockedValue { used in
+                used.lastIndex { $0 > 0 }.map { Array(used[...$0]) } ?? []
+            }
+        }
         return notice
     }
 

@@ -34,6 +34,8 @@ final class LocalGroup {
     var countedBacklog = 0
     /// Its parts in `NodeContext.applicationMemory`.
     var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)
+    /// What its other members store of each application outside it, as of their last notices.
+    var storedByMembers: [NodeID: [Int]] = [:]
     /// Whether the memory of another node that holds the group was full at the last tick.
     var hasFullVoter = false
 

@@ -40,6 +40,7 @@ extension Reactor {
                 if update == .changed { other.peers.membersChanged() }
                 other.peers[notice.from]?.isLowOnSpace = notice.isLowOnSpace
                 other.peers[notice.from]?.isMemoryFull = notice.isMemoryFull
+                other.record(applicationBytes: notice.applicationBytes, of: notice.from)
                 other.peers[notice.from]?.markAlive(at: other.ticks)
                 other.clock.receive(
                     time,

@@ -4,6 +4,7 @@
 
 import ClusterConfig
 import NIOConcurrencyHelpers
+import RaftCore
 import Replica
 import Requests
 import StateMachine
@@ -23,16 +24,40 @@ extension Reactor {
         return limit
     }
 
-    /// Tells a group what remains of each application's limit.
+    /// Tells a group what remains of each application's limit on its fullest member.
     func updateQuotas(of group: LocalGroup) {
         guard !view.quotas.isEmpty else { return }
         group.replica.quotas = node.applicationMemory.withLockedValue { used in
             view.quotas.map { quota in
                 var (rest, id) = (quota, quota.scope.id.index)
-                rest.bytes = max(0, quota.bytes - (used[id] - group.countedByApplication[id]))
+                var outside = used[id] - group.countedByApplication[id]
+                for stored in group.storedByMembers.values where id < stored.count {
+                    outside = max(outside, stored[id])
+                }
+                rest.bytes = max(0, quota.bytes - outside)
                 return rest
             }
         }
+    }
+
+    /// Notes what a peer stores. With `replicas` it can be fuller than the leader of their group.
+    func record(applicationBytes: [Int], of peer: NodeID) {
+        guard isPlaced else { return }
+        for case let group? in groups where isLiveMember(peer, of: group) {
+            group.storedByMembers[peer] = zip(applicationBytes, group.countedByApplication).map(-)
+        }
+    }
+
+    /// A node that is gone would never report that data was deleted.
+    func forgetAbsentMembers(of group: LocalGroup) {
+        for peer in group.storedByMembers.keys where !isLiveMember(peer, of: group) {
+            group.storedByMembers[peer] = nil
+        }
+    }
+
+    private func isLiveMember(_ peer: NodeID, of group: LocalGroup) -> Bool {
+        peers[peer]?.isAlive(at: ticks) == true
+            && group.replica.inspect { $0.raft.membership.members.contains { $0.id == peer } }
     }
 
     /// Counts the memory of the applications that have a limit.

@@ -159,8 +159,10 @@ extension Reactor {
         }
         collectPublications(of: group)
         if let membership = group.effects.membership { membershipChanged(membership, group) }
-        // A change of the users must take effect on this node before its reply is sent.
-        if group.id.rawValue == 0, group.replica.inspect({ $0.machine.userList }) != node.users.all
+        // A change of users or applications must take effect on this node before its reply is sent.
+        if group.id.rawValue == 0,
+            group.replica.inspect({ $0.machine.userList }) != node.users.all
+                || group.replica.inspect({ $0.machine.applications }) != view.applications
         {
             publish(group)
         }
