@@ -1,9 +1,9 @@
 """One node: its address, its files, and the status that it reports."""
 import pathlib
 import re
-import socket
 
 from common import HAS_NETWORK, STANDALONE_PORT
+from harness import is_listening
 from resp import Connection
 
 
@@ -38,9 +38,7 @@ class Node:
 
     def is_listening(self):
         """Whether the node accepts connections. One that waits to join does, but knows no users yet."""
-        with socket.socket() as probe:
-            probe.settimeout(1)
-            return probe.connect_ex((self.host, STANDALONE_PORT)) == 0
+        return is_listening(STANDALONE_PORT, self.host)
 
     def info(self):
         """INFO as a dictionary; empty if the node does not answer."""

@@ -10,6 +10,12 @@ from node import Node
 REFUSED = 73
 
 
+def released_level() -> int:
+    """Returns 3 if the last release has at least that cluster level, else 2. `--version` came with level 3."""
+    folder = os.environ.get("HOLDFAST_CHAOS_RELEASED")
+    return 3 if folder and run(f"{folder}/holdfastd", "--version", check=False).returncode == 0 else 2
+
+
 class Releases(Part):
     @property
     def released(self):
@@ -23,8 +29,9 @@ class Releases(Part):
         """Makes the cluster start with the last release, without the settings that this release refuses."""
         for node in self.cluster.nodes:
             node.programs = self.released
-        for name in ("transport", "gateway"):
-            self.cluster.settings.pop(name, None)
+        if released_level() < 3:
+            for name in ("transport", "gateway"):
+                self.cluster.settings.pop(name, None)
         self.cluster.write_config(self.cluster.members)
 
     def upgrade(self, node):

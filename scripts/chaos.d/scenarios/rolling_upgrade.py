@@ -4,11 +4,12 @@ import contextlib
 from cluster import Cluster
 from common import Unfit
 from node import Node
+from releases import released_level
 from resp import fields
 
 SETTINGS = "groups: 4\nsnapshot: {entries: 200, trailing: 20}"
-# The cluster level until the upgrade is finalized, at most.
-LEVEL = 2
+# The cluster level until the upgrade is finalized.
+LEVEL = released_level()
 # For each step: enough to reach every group.
 LOGINS = 24
 

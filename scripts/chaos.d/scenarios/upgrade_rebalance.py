@@ -1,9 +1,10 @@
 """Three nodes of the last release are upgraded, get `replicas`, and grow to six."""
 from cluster import Cluster
+from releases import released_level
 
 SPARE = 3
 SETTINGS = "groups: 6\nsnapshot: {entries: 200, trailing: 20}"
-LEVEL = 2
+LEVEL = released_level()
 
 
 def prepare(cluster: Cluster) -> None:

@@ -4,7 +4,6 @@ import json
 import os
 import shutil
 import signal
-import socket
 import time
 import uuid
 from pathlib import Path
@@ -13,6 +12,7 @@ from typing import Any
 from clients import Application, add_application, http_status
 from common import Paths, expect, wait_for
 from container import CONFIGS, Container, Image, Mount, build_image, documents, hosts_file, running
+from harness import is_listening
 from network import Host, network
 
 MANIFESTS = CONFIGS / "kubernetes"
@@ -172,11 +172,6 @@ def run_backup_job(cluster: StatefulSet, sessions: int) -> None:
     expect(json.loads(job.run("holdfast", "verify", file, "--json"))["sessions"] >= sessions, "the job's backup lacks sessions")
 
 
-def is_listening(address: str, port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex((address, port)) == 0
-
-
 def replace_lost_volume(cluster: StatefulSet, files: dict[str, str]) -> None:
     """Follows docs/operations/containers.md."""
     first, lost, _ = cluster.pods
@@ -189,7 +184,7 @@ def replace_lost_volume(cluster: StatefulSet, files: dict[str, str]) -> None:
     lost.start()
     wait_for("the new node to be alive", lambda: cluster.passes(lost, "startup"))
     # A node is alive before it opens its other ports.
-    wait_for("the new node to listen", lambda: is_listening(lost.host.address, 7101))
+    wait_for("the new node to listen", lambda: is_listening(7101, lost.host.address))
     lost.run("holdfast", "members", "replace", "--node", lost.name, "--by", lost.name)
     cluster.wait_until_ready()
     # The new node must be a full member: the cluster survives without another one.
