@@ -51,6 +51,8 @@ package struct KeyedOperation: Sendable {
     package var frame: RequestFrame?
     /// Whether the slot does not follow from the request, and must be forwarded with it.
     package var isPinned = false
+    /// Whether `frame` needs no group, and is sent to its node again while the reply is 0.
+    package var isPoll = false
 
     package init(slot: UInt16, action: Action, frame: RequestFrame? = nil) {
         (self.slot, self.action, self.frame) = (slot, action, frame)

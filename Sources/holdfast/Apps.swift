@@ -176,19 +176,16 @@ extension UserOptions {
     fileprivate func change(_ name: String, _ arguments: [String], isForced: Bool = false)
         async throws -> Listing
     {
+        let notice = startWaitingNotice()
+        defer { notice.cancel() }
         let known = await cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
         let old = await known.listing().databases(of: name)
         await known.require(arguments + (isForced ? ["FORCE"] : []), timeout: .seconds(30))
-        let stored = await known.listing()
-        let new = stored.databases(of: name)
-        guard new != old else {
-            await wait(watch, for: known, changing: "applications")
-            return stored
-        }
-        await requireAllNodes(of: known, watch)
+        await wait(watch, for: known, changing: "applications")
         // The cluster looked for keys while the application could still write.
         let settled = await known.listing()
+        let new = settled.databases(of: name)
         let returned = settled.databasesWithKeys.filter { old.contains($0) && !new.contains($0) }
         guard !isForced, let database = returned.first else { return settled }
         reportError(
@@ -196,23 +193,6 @@ extension UserOptions {
                 + "If they belong to '\(name)', give it that database again"
         )
         throw ExitCode(1)
-    }
-
-    /// Ends the process unless all nodes confirm the change within six waits.
-    private func requireAllNodes(of known: KnownCluster, _ watch: UserChangeWatch) async {
-        var watch = watch
-        for round in 0..<6 {
-            if round == 1 { reportError("waiting for the cluster to answer") }
-            await watch.wait(for: known)
-            if watch.unconfirmed.isEmpty { return }
-        }
-        fail(
-            .unavailable(
-                "the change is stored, but these nodes may still admit the previous owner of a "
-                    + "database; restart them before the new one uses it: "
-                    + watch.unconfirmed.joined(separator: "; ")
-            )
-        )
     }
 }
 

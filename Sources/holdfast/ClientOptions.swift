@@ -35,6 +35,14 @@ protocol ClientOptions: ParsableArguments {
     var json: Bool { get }
 }
 
+/// Prints a notice after three seconds, unless the task is cancelled.
+func startWaitingNotice() -> Task<Void, any Error> {
+    Task {
+        try await Task.sleep(for: .seconds(3))
+        reportError("waiting for the cluster to answer")
+    }
+}
+
 extension ClientOptions {
     /// Runs `body` with a client of the cluster. Prints a waiting notice after three seconds,
     /// unless `isStreaming` is set.
@@ -43,12 +51,8 @@ extension ClientOptions {
         settings: HoldfastClient.Configuration? = nil,
         _ body: (HoldfastClient) async throws -> Void
     ) async throws {
-        let waitingNotice = Task {
-            // Cancelled if the reply arrives in time.
-            try await Task.sleep(for: .seconds(3))
-            if !isStreaming { reportError("waiting for the cluster to answer") }
-        }
-        defer { waitingNotice.cancel() }
+        let notice = isStreaming ? nil : startWaitingNotice()
+        defer { notice?.cancel() }
         let logger = Logger(label: "session") { _ in SwiftLogNoOpLogHandler() }
         var settings = settings ?? cluster.clientConfiguration()
         settings.application = application

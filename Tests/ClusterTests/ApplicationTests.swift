@@ -104,7 +104,7 @@ struct ApplicationTests {
         }
     }
 
-    @Test("no database changes hands while a node is frozen")
+    @Test("no database changes hands while a node is frozen, and OK means that all nodes know")
     func frozenNode() async throws {
         try await TestCluster.with(groupCount: 1, settings: ["timing: {election: 3s}"]) { cluster in
             let admin = try RawClient(port: cluster.clusterPort(of: "n1"), seconds: 60)
@@ -117,10 +117,17 @@ struct ApplicationTests {
             #expect(refusal.hasPrefix("-ERR node 3 does not answer"))
             try cluster.signal("n3", SIGCONT)
             try await cluster.wait { try previous.ask("SET a 1") == ["OK"] }
-            let given = try cluster.holdfast(
-                ["apps", "set", "shop", "--databases", "7", "--config", cluster.configurationPath]
-            )
-            #expect(given.code == 0, "\(given.text)")
+            for database in 7...12 {
+                let clients = try cluster.names.map {
+                    try RawClient(port: cluster.port(of: $0), seconds: 60)
+                }
+                #expect(
+                    try admin.ask("HOLDFAST APPS ADD a\(database) DATABASES \(database)") == ["OK"]
+                )
+                for client in clients {
+                    #expect(try client.ask("SELECT \(database)")[0].hasPrefix("-NOPERM"))
+                }
+            }
             #expect(try previous.ask("GET a")[0].hasPrefix("-NOPERM"))
         }
     }

@@ -1,5 +1,5 @@
-// `HOLDFAST APPS`, which manages the applications of the cluster, and the two steps by which its
-// `ApplicationsPlan` asks a group.
+// `HOLDFAST APPS`, which manages the applications of the cluster, and the steps by which its
+// `ApplicationsPlan` asks a group or a node.
 
 import Bytes
 import HoldfastWire
@@ -64,6 +64,14 @@ extension CommandTable {
             .cluster,
             .report,
             RequestReader.removeApplication
+        ),
+        .init(
+            "HOLDFAST APPS HAS name list",
+            "Returns 1 if the application has exactly these databases at this node.",
+            .node,
+            .cluster,
+            .report,
+            RequestReader.hasStep
         ),
         .init(
             "HOLDFAST APPS USAGE slot",
@@ -141,6 +149,12 @@ extension RequestReader {
 
     fileprivate func removeApplication(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         .multiGroup(.applications(.change(.remove(try applicationName(frame, 3)))))
+    }
+
+    fileprivate func hasStep(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let id = applications.id(named: try applicationName(frame, 3).utf8)
+        let own = id.flatMap { applications[$0]?.databases } ?? []
+        return .local(.reply(.integer(try databases(frame, 4) == own ? 1 : 0)))
     }
 
     fileprivate func usageStep(_ frame: RequestFrame) throws(ErrorReply) -> Operation {

@@ -2,7 +2,8 @@
 // or checks a change before the first group gets it, or empties an application in each group.
 //
 // Each node checks its clients with its own copy of the table. One that is frozen or cut off would
-// still admit a database's previous owner, so a database changes hands only if all nodes answer.
+// still admit a database's previous owner. So a change of databases is stored only if all nodes
+// have the old ones, and succeeds only when all have the new ones.
 
 import Bytes
 package import HoldfastWire
@@ -10,10 +11,18 @@ import Keyspace
 package import StateMachine
 
 package final class ApplicationsPlan: Plan {
+    /// A change that sets the databases of an application.
+    private struct Handover {
+        let change: ApplicationChange
+        let name: String
+        let databases: [UInt8]
+    }
+
     private enum Step {
         case usage(group: Int)
-        case ping(node: UInt64, before: ApplicationChange)
-        case change
+        case prepare(node: UInt64, Handover)
+        case change(Handover?)
+        case confirm(node: UInt64)
         case recordEmptying(ApplicationID)
         case end(ApplicationID, group: Int)
         case flush
@@ -21,7 +30,6 @@ package final class ApplicationsPlan: Plan {
 
     private let request: ApplicationsRequest
     private let groupCount: Int
-    private let localNode: UInt64
     /// A limit applies to each node.
     private var groupsByNode: [UInt64: [Int]] = [:]
     private let write: (ApplicationChange) -> KeyedOperation
@@ -36,11 +44,10 @@ package final class ApplicationsPlan: Plan {
     package init(
         _ request: ApplicationsRequest,
         groupCount: Int,
-        localNode: UInt64,
         write: @escaping (ApplicationChange) -> KeyedOperation,
         recordEmptying: @escaping (_ name: String) -> KeyedOperation
     ) {
-        (self.request, self.groupCount, self.localNode) = (request, groupCount, localNode)
+        (self.request, self.groupCount) = (request, groupCount)
         self.write = write
         self.recordEmptying = recordEmptying
         usage = Array(repeating: .zero, count: groupCount)
@@ -54,16 +61,22 @@ package final class ApplicationsPlan: Plan {
         openCount -= 1
         switch (steps[number], reply) {
         case (.recordEmptying(let id), .ok): return empty(id)
+        case (.change(let handover?), .ok):
+            return askNodes(whether: handover.name, has: handover.databases, Step.confirm)
         case (.change, _), (.recordEmptying, _): return .reply(reply)
         case (.usage(let group), .bulk(let bytes)): record(bytes, of: group)
         case (.end(let id, let group), .integer(let next)):
             if next > 0 { return .fork([end(id, in: group, from: Int(clamping: next))]) }
-        case (.flush, .ok): break
-        case (.ping(let node, _), _):
-            guard reply.asError != nil else { break }
+        case (.flush, .ok), (.prepare, .integer(1)), (.confirm, .integer(1)): break
+        case (.prepare(let node, _), _):
             failure = ErrorReply(
-                "ERR node \(node) does not answer, and could go on admitting the previous owner "
-                    + "of a database; start or remove that node first (see 'holdfast status')"
+                "ERR node \(node) does not answer or is behind, and could admit the previous owner "
+                    + "of a database; repair or remove that node first (see 'holdfast status')"
+            )
+        case (.confirm(let node), _):
+            failure = .unknown(
+                "the change is stored, but node \(node) has not confirmed it",
+                detail: "that node may admit the previous owner of a database until it catches up"
             )
         case (.usage, _): failure = reply.asError ?? .unexpectedReply
         case (.end, _), (.flush, _):
@@ -71,7 +84,9 @@ package final class ApplicationsPlan: Plan {
         }
         guard openCount == 0 else { return .fork([]) }
         if let failure { return .reply(RESPValue(failure)) }
-        if case .ping(_, let change) = steps[number] { return store(change) }
+        if case .prepare(_, let handover) = steps[number] {
+            return store(handover.change, handover)
+        }
         guard case .usage = steps[number] else { return .reply(.ok) }
         do { return try decide() } catch { return .reply(RESPValue(error)) }
     }
@@ -108,26 +123,43 @@ package final class ApplicationsPlan: Plan {
             var changed = table
             let id = try changed.apply(change)
             try check(id, in: changed, isForced: isForced)
-            let others = groupsByNode.keys.filter { $0 != localNode }.sorted()
-            guard changed[id]?.databases ?? [] != table[id]?.databases ?? [], !others.isEmpty
-            else { return store(change) }
-            return .fork(others.map { ping($0, before: change) })
+            let (old, new) = (table[id]?.databases ?? [], changed[id]?.databases ?? [])
+            // The repeat of a change that was not confirmed must wait for the nodes too.
+            let isSet =
+                if case .set(let settings) = change { settings.databases != nil } else { false }
+            guard isSet || new != old else { return store(change, nil) }
+            let handover = Handover(change: change, name: changed.name(of: id), databases: new)
+            return askNodes(whether: handover.name, has: old) { .prepare(node: $0, handover) }
         }
     }
 
-    private func store(_ change: ApplicationChange) -> PlanMove {
-        steps.append(.change)
+    private func store(_ change: ApplicationChange, _ handover: Handover?) -> PlanMove {
+        steps.append(.change(handover))
+        openCount += 1
         return .fork([write(change)])
     }
 
-    private func ping(_ node: UInt64, before change: ApplicationChange) -> KeyedOperation {
-        steps.append(.ping(node: node, before: change))
-        openCount += 1
+    private func askNodes(whether name: String, has databases: [UInt8], _ step: (UInt64) -> Step)
+        -> PlanMove
+    {
+        let list = databases.map(String.init).joined(separator: ",")
+        let words = ["HOLDFAST", "APPS", "HAS", name, list].map { Array($0.utf8) }
         // Only the frame is sent. The action says that it may be repeated.
-        var operation = KeyedOperation(slot: 0, action: .usage)
-        operation.frame = RequestFrame(arguments: [Array("PING".utf8)])
-        operation.reach = .node(node)
-        return operation
+        var operation = KeyedOperation(
+            slot: 0,
+            action: .usage,
+            frame: RequestFrame(arguments: words)
+        )
+        operation.isPoll = true
+        let nodes = groupsByNode.keys.sorted()
+        steps += nodes.map(step)
+        openCount += nodes.count
+        return .fork(
+            nodes.map { node in
+                operation.reach = .node(node)
+                return operation
+            }
+        )
     }
 
     private func empty(_ id: ApplicationID) -> PlanMove {

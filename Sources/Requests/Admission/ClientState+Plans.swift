@@ -171,11 +171,7 @@ extension ClientState {
         -> ApplicationsPlan
     {
         guard !host.hasMember(below: .fourth) else { throw .oldLevel(needing: .fourth) }
-        return ApplicationsPlan(
-            request,
-            groupCount: node.groupCount,
-            localNode: host.leaders.localNode.rawValue
-        ) { change in
+        return ApplicationsPlan(request, groupCount: node.groupCount) { change in
             var step = KeyedOperation(slot: 0, action: .write(.applications(change)) { $0.reply })
             step.reach = .anyNode
             return self.withRequester(step, frame)

@@ -25,6 +25,12 @@ extension Dispatcher {
             return
         }
         if case .node(let id) = step.operation.reach {
+            if step.operation.isPoll, NodeID(id) == host.leaders.localNode,
+                let frame = step.operation.frame,
+                case .local(.reply(let reply))? = try? node.reader.read(frame)
+            {
+                return forwarded(step.target, .reply(reply))
+            }
             return forward(step, of: request, to: NodeID(id))
         }
         guard let action = step.isWrite ? identified(step, of: request) : step.operation.action
@@ -158,6 +164,7 @@ extension Dispatcher {
             let step = openStep(target, of: request)
         else { return }
         switch result {
+        case .reply(.integer(0)) where step.operation.isPoll: retry(step, of: request)
         case .reply(let reply):
             let result = StepResult(leaderReply: reply, to: step.operation) {
                 step.ticket == nil
@@ -212,7 +219,7 @@ extension Dispatcher {
             return fail(step, of: request, isBusy ? .refused : .noLeader, .notDone(problem))
         }
         // This node may have learned of the new leader before the old one refused the step.
-        if case .forwarded(let asked) = step.place,
+        if case .forwarded(let asked) = step.place, !step.operation.isPoll,
             let leader = host.leaders.leader(ofSlot: step.operation.slot), leader != asked
         {
             node.clients.hasNewLeader = true
