@@ -70,13 +70,15 @@ package final class ApplicationsPlan: Plan {
         case (.flush, .ok), (.prepare, .integer(1)), (.confirm, .integer(1)): break
         case (.prepare(let node, _), _):
             failure = ErrorReply(
-                "ERR node \(node) does not answer or is behind, and could admit the previous owner "
-                    + "of a database; repair or remove that node first (see 'holdfast status')"
+                "ERR node \(node) does not answer or is behind, or another command has just "
+                    + "changed these databases. All nodes must know a database's owner: check "
+                    + "'holdfast status' and 'holdfast apps list', then try again"
             )
         case (.confirm(let node), _):
             failure = .unknown(
                 "the change is stored, but node \(node) has not confirmed it",
-                detail: "that node may admit the previous owner of a database until it catches up"
+                detail: "another command has changed these databases since, or that node may "
+                    + "admit their previous owner until it catches up"
             )
         case (.usage, _): failure = reply.asError ?? .unexpectedReply
         case (.end, _), (.flush, _):
