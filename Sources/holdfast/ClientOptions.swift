@@ -38,6 +38,7 @@ protocol ClientOptions: ParsableArguments {
 /// Prints a notice after three seconds, unless the task is cancelled.
 func startWaitingNotice() -> Task<Void, any Error> {
     Task {
+        // Cancelled if the reply arrives in time.
         try await Task.sleep(for: .seconds(3))
         reportError("waiting for the cluster to answer")
     }

@@ -104,6 +104,42 @@ struct ApplicationTests {
         }
     }
 
+    @Test("a replica without a leader, which would miss deletions, does not fill the share")
+    func staleReplica() async throws {
+        let settings = ["replicas: 3", Company.timing]
+        try await TestCluster.with(nodeCount: 4, groupCount: 4, settings: settings) { cluster in
+            var holders: [Set<String>] = []
+            try await cluster.wait(or: "a group lacks a replica") {
+                let nodes = await ClusterStatus.fetch(cluster.configuration).nodes
+                holders = (1...2).map { group in
+                    Set(
+                        nodes.filter { group < $0.groups.count && $0.groups[group].last > 0 }.map(
+                            \.name
+                        )
+                    )
+                }
+                return holders.allSatisfy { $0.count == 3 }
+            }
+            try #require(holders[0] != holders[1])
+            let survivor = try #require(holders[0].intersection(holders[1]).min())
+            let admin = try RawClient(port: cluster.clusterPort(of: survivor), seconds: 30)
+            try await cluster.wait {
+                try admin.ask("HOLDFAST APPS SET default MAXMEMORY 65536") == ["OK"]
+            }
+            let client = try RawClient(port: cluster.port(of: survivor), seconds: 30)
+            let write = "SET a " + String(repeating: "v", count: 40_000)
+            #expect(try client.ask("SELECT 1") + client.ask(write) == ["OK", "OK"])
+            try client.ask("SELECT 2")
+            try await cluster.wait(or: "the share is exceeded") {
+                try client.ask("DEL a")
+                return try client.ask(write)[0].hasPrefix("-OOM this application's share")
+            }
+            // Group 2 keeps its majority.
+            for name in holders[0] where name != survivor { try cluster.crash(name) }
+            try await cluster.wait(or: "group 1 still counts") { try client.ask(write) == ["OK"] }
+        }
+    }
+
     @Test("no database changes hands while a node is frozen, and OK means that all nodes know")
     func frozenNode() async throws {
         try await TestCluster.with(groupCount: 1, settings: ["timing: {election: 3s}"]) { cluster in

@@ -36,6 +36,8 @@ final class LocalGroup {
     var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)
     /// What its other members store of each application outside it, as of their last notices.
     var storedByMembers: [NodeID: [Int]] = [:]
+    /// For how many ticks the replica has had no leader, or no disk space for its entries.
+    var ticksWithoutUpdates = 0
     /// Whether the memory of another node that holds the group was full at the last tick.
     var hasFullVoter = false
 

@@ -43,16 +43,25 @@ extension Reactor {
     /// Notes what a peer stores. With `replicas` it can be fuller than the leader of their group.
     func record(applicationBytes: [Int], of peer: NodeID) {
         guard isPlaced else { return }
-        for case let group? in groups where isLiveMember(peer, of: group) {
+        for case let group? in groups where !isStale(group) && isLiveMember(peer, of: group) {
             group.storedByMembers[peer] = zip(applicationBytes, group.countedByApplication).map(-)
         }
     }
 
-    /// A node that is gone would never report that data was deleted.
-    func forgetAbsentMembers(of group: LocalGroup) {
-        for peer in group.storedByMembers.keys where !isLiveMember(peer, of: group) {
+    /// Stops counting what cannot shrink. A stale replica or an absent member would never report
+    /// that data was deleted, and would keep the application's other groups full.
+    func tickQuotas(of group: LocalGroup) {
+        let isUpdated = group.replica.inspect { $0.raft.leader != nil && !$0.raft.isDiskFull }
+        group.ticksWithoutUpdates = isUpdated ? 0 : group.ticksWithoutUpdates + 1
+        for peer in group.storedByMembers.keys
+        where isStale(group) || !isLiveMember(peer, of: group) {
             group.storedByMembers[peer] = nil
         }
+    }
+
+    /// Allows time for an election, so that the limits hold during a failover.
+    private func isStale(_ group: LocalGroup) -> Bool {
+        group.ticksWithoutUpdates > 4 * node.configuration.timing.electionTicks
     }
 
     private func isLiveMember(_ peer: NodeID, of group: LocalGroup) -> Bool {
@@ -65,7 +74,9 @@ extension Reactor {
         if view.quotas.isEmpty { group.replica.quotas = [] }
         for quota in view.quotas {
             let id = quota.scope.id.index
-            let bytes = group.replica.inspect { $0.machine.memoryBytes(of: quota.scope) }
+            let bytes =
+                isStale(group)
+                ? 0 : group.replica.inspect { $0.machine.memoryBytes(of: quota.scope) }
             let growth = bytes - group.countedByApplication[id]
             guard growth != 0 else { continue }
             node.applicationMemory.withLockedValue { $0[id] += growth }

@@ -183,7 +183,7 @@ final class Reactor: @unchecked Sendable {
             dropIfExcluded(group)
             group.replica.space = level
             group.hasFullVoter = fullVoter(of: group) != nil
-            forgetAbsentMembers(of: group)
+            tickQuotas(of: group)
             group.replica.tick(at: MonotonicClock.now(), into: &group.effects)
             markDirty(group)
         }
