@@ -20,12 +20,12 @@ def measure(options):
         report = {test: waits(port, test) for test in ("set", "get")}
         command = ["redis-benchmark", "-p", str(port), "-c", "200", "-P", "500", "-n", "1000000000"]
         command += ["-d", "256", "-r", "100000", "-t", "set", "-q"]
-        others = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        others = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         try:
             time.sleep(1)
             report |= {f"busy-{test}": waits(port, test) for test in ("set", "get")}
             if others.poll() is not None:
-                raise Failed("the pipelines have ended too early")
+                raise Failed(f"the pipelines have ended too early: {others.communicate()[1].strip()}")
         finally:
             others.kill()
             others.wait()
