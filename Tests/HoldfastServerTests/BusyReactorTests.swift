@@ -51,7 +51,8 @@ struct BusyReactorTests {
         )
 
         reactor.serveConnections(until: .distantFuture)
-        reactor.turn()
+        // A turn that runs out of time writes to only a few clients.
+        for _ in channels { reactor.turn() }
         #expect(try channels.allSatisfy { try Self.pongs($0) == count })
     }
 
