@@ -53,6 +53,35 @@ struct PlacesTests {
         #expect(sizes.map { $0 - sizes[0] } == [0, 0, 16])
     }
 
+    @Test(
+        "a first label from the login's network takes no list of places, and hides no copy",
+        arguments: [
+            ("10.0.0.1", "10.0.0.1", true), ("10.0.0.1", "10.0.0.2", true), ("", "", true),
+            ("10.0.0.1", "10.0.1.1", false), ("10.0.0.1", "", false), ("", "10.0.0.1", false),
+        ]
+    )
+    mutating func lateLabel(loginIP: String, ip: String, hasStayed: Bool) throws {
+        turnOn()
+        var create = login(1, "alice")
+        create.ip = bytes(loginIP)
+        _ = machine.apply(.create(create))
+        let before = try #require(machine.session(handle(1))).payload.count
+        let visits = ["DE", "FR", "DE", "FR"].map { label in
+            var visit = Visit(use(1, from: ip))
+            visit.label = bytes(label)
+            return visit
+        }
+        _ = machine.apply(.visit([visits[0], visits[0]]))
+        let session = try #require(machine.session(handle(1)))
+        let last = try #require(machine.lastPlace(of: session))
+        #expect((session.payload.count == before + 3) == hasStayed)
+        #expect(last.label == bytes("DE") && last.ip == bytes(hasStayed ? loginIP : ip))
+        #expect(machine.signals.moved == 0)
+        _ = machine.apply(.visit(Array(visits[1...])))
+        #expect(machine.signals.moved == 1 && machine.signals.twoPlaces == 1)
+        #expect(machine.fullCheck == [])
+    }
+
     @Test("events expire from level 4 on, also in an idle group, and a reader learns of it")
     mutating func age() throws {
         var ids: [EventID] = []

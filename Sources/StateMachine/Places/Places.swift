@@ -32,6 +32,12 @@ struct Place: Equatable {
         network = label.isEmpty ? address : nil
     }
 
+    /// Ignores the label. Also true if neither side has an address.
+    func sharesNetwork(with address: ArraySlice<UInt8>) -> Bool {
+        guard let other = Place(label: [], ip: address) else { return ip.isEmpty }
+        return Place(label: [], ip: ip)?.isSame(as: other) == true
+    }
+
     fileprivate func isComparable(to other: Place) -> Bool {
         network?.isIPv4 == other.network?.isIPv4
     }

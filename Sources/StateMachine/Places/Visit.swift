@@ -43,6 +43,17 @@ extension SessionView {
         return with(tail)
     }
 
+    /// Returns the session as if its login had named the place's label; `nil` if it may have moved.
+    /// Often only the proxy knows the label, and a list of places takes about 50 bytes more.
+    fileprivate func adoptingLabel(of place: Place) -> SessionView? {
+        var tail = tail
+        guard tail.places == nil, !place.label.isEmpty, place.sharesNetwork(with: ip) else {
+            return nil
+        }
+        tail.places = .label(place.label)
+        return with(tail)
+    }
+
     /// Returns the session after a rotation with a login, which may have a new address.
     func afterStepUp(of old: SessionView, from address: ArraySlice<UInt8>?) -> SessionView {
         guard case .moved(var places) = tail.places else { return self }
@@ -119,7 +130,7 @@ extension StateMachine {
             // Other visits may have been on their way.
             guard places.isVisitDue(at: place, time) else { continue }
             report(places.visit(place, at: time, login: session.loggedInAt), of: session, at: place)
-            store(session.with(places), in: record)
+            store(session.adoptingLabel(of: place) ?? session.with(places), in: record)
         }
         return .ok
     }
