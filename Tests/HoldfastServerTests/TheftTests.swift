@@ -57,6 +57,28 @@ struct TheftTests {
         #expect(events() == ["two-places", "moved", "created"])
     }
 
+    @Test("a login without a label hides no thief", arguments: ["DE", "192.0.2.1"])
+    func firstLabel(label: String) {
+        let (owner, thief) = ("\(home) PLACE \(label)", "\(away) PLACE BR")
+        #expect(use(logIn(home), thief) == ["moved"] && events("reason").first == "BR")
+        #expect(
+            use(logIn(home), owner, thief, owner, thief) == ["", "moved", "moved", "two-places"]
+        )
+    }
+
+    @Test("a rotation's address is a place among labels, and takes no label of another network")
+    func stepUpWithLabels() {
+        let (owner, thief) = ("\(home) PLACE DE", "IP 203.0.113.1 PLACE BR")
+        var id = site.field("id", of: "SESSION ROTATE \(logIn(owner)) \(home) AGENT a")
+        #expect(listed("last-ip", "last-place") == ["192.0.2.1", "DE"])
+        id = site.field("id", of: "SESSION ROTATE \(id) \(away) AGENT a")
+        #expect(listed("last-ip", "last-place") == ["198.51.100.1", ""])
+        #expect(use(id, owner, thief, owner, thief) == ["", "moved", "moved", "two-places"])
+        site.wait(1)
+        id = site.field("id", of: "SESSION ROTATE \(id) \(home) AGENT a")
+        #expect(use(id, "", thief) == ["", "moved"])
+    }
+
     @Test("one network, two stacks and missing addresses are no move")
     func staying() {
         let id = logIn(home)

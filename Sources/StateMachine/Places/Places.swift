@@ -70,7 +70,12 @@ struct Places: Equatable {
 
     /// Whether a use at the place counts as a move to an unknown one.
     func isUnknown(_ place: Place) -> Bool {
-        list.contains(where: place.isComparable) && !list.contains(where: place.isSame)
+        if list.contains(where: place.isComparable) { return !list.contains(where: place.isSame) }
+        // A thief may bring the first label, so its network decides.
+        guard !place.label.isEmpty, let network = Place(label: [], ip: place.ip) else {
+            return false
+        }
+        return isUnknown(network)
     }
 
     /// Whether a validation at the place must be logged.
@@ -121,7 +126,7 @@ struct Places: Equatable {
         if let place { remember(place) }
     }
 
-    private mutating func remember(_ place: Place) {
+    mutating func remember(_ place: Place) {
         var place = place
         if let index = list.firstIndex(where: place.isSame) {
             guard index > 0 else { return }

@@ -56,12 +56,17 @@ extension SessionView {
 
     /// Returns the session after a rotation with a login, which may have a new address.
     func afterStepUp(of old: SessionView, from address: ArraySlice<UInt8>?) -> SessionView {
-        guard case .moved(var places) = tail.places else { return self }
-        // A rotation has no label, and must not hide the latest one from the list.
-        let hasLabel = places.list.first?.label.isEmpty == false
-        let place = hasLabel ? nil : Place(label: [], ip: address ?? [])
-        places.logIn(from: place, at: loggedInAt, after: old.loggedInAt)
-        return with(places)
+        guard tail.places != nil else { return self }
+        let before = old.places
+        var places = before
+        places.logIn(from: nil, at: loggedInAt, after: old.loggedInAt)
+        // A rotation has no label, and must not hide the label of its network from the list.
+        if let place = Place(label: [], ip: address ?? []),
+            places.list.first?.sharesNetwork(with: place.ip) != true
+        {
+            places.remember(place)
+        }
+        return places == before ? self : with(places)
     }
 
     func placeAlert(since login: MachineTime) -> PlaceAlert? {
@@ -73,12 +78,14 @@ extension SessionView {
     func checkPlace(label: [UInt8]?, ip presented: ArraySlice<UInt8>, at now: MachineTime)
         -> (alert: PlaceAlert?, isVisitDue: Bool)
     {
+        let end = placesEnd
         let (key, alert) =
-            placesEnd.map { PlacesPart.summary(in: payload, endingAt: $0, since: loggedInAt) }
+            end.map { PlacesPart.summary(in: payload, endingAt: $0, since: loggedInAt) }
             ?? (ip.indices, nil)
         let isLatest = payload.withUnsafeBytes { bytes in
             let key = UnsafeRawBufferPointer(rebasing: bytes[key])
-            return label?.withUnsafeBytes { $0.bytes.isEqual(to: key.bytes) }
+            // Without a part the key is the login's address, which a first label may spell.
+            return label?.withUnsafeBytes { end != nil && $0.bytes.isEqual(to: key.bytes) }
                 ?? presented.withUnsafeBytes { $0.isEmpty || $0.spellsNetwork(of: key) }
         }
         guard !isLatest, let place = Place(label: label?[...] ?? [], ip: presented) else {
