@@ -6,7 +6,7 @@ Another cluster, with TLS and a user of it:
 
     HOLDFAST_URLS=https://10.0.0.1:7401,https://10.0.0.2:7401
     HOLDFAST_CERTIFICATE_AUTHORITY=ca.pem
-    HOLDFAST_USER=app HOLDFAST_PASSWORD_FILE=/run/secrets/holdfast
+    HOLDFAST_USER=web HOLDFAST_PASSWORD_FILE=/run/secrets/holdfast
 
 It accepts the password "demo" and the code "123456": put your own checks in their place.
 It needs only the standard library. In production, use a framework and keep connections open.

@@ -6,7 +6,7 @@ It needs Python 3.11 and the package websockets. Its settings, with examples:
 
     ORIGIN=https://app.example                                   # the page that opens the sockets
     HOLDFAST_URLS=https://10.0.0.1:7401,https://10.0.0.2:7401 SSL_CERT_FILE=ca.pem
-    HOLDFAST_USER=app HOLDFAST_PASSWORD_FILE=/run/secrets/holdfast
+    HOLDFAST_USER=web HOLDFAST_PASSWORD_FILE=/run/secrets/holdfast
 """
 
 import asyncio
