@@ -149,28 +149,68 @@ struct ReleasedDataTests {
     @Test("opens in place, at new addresses", .nodes(4), arguments: commits)
     func inPlace(commit: Commit) async throws {
         try await Self.with(commit) { cluster, release in
-            let yaml = try String(
-                contentsOfFile: release.directory + "/config.yaml",
-                encoding: .utf8
-            )
-            let id = try #require(
-                yaml.split(separator: "\n").first { $0.hasPrefix("cluster-id: ") }
-            )
-            try cluster.reconfigure("cluster-id: 11111111222233334444555555555555", String(id))
-            try cluster.readConfigurationAgain()
-            for name in cluster.names {
-                let data = release.directory + "/data/" + name
-                try FileManager.default.moveItem(atPath: data, toPath: cluster.data(name))
-            }
-            for name in cluster.names {
-                try cluster.start(name, environment: release.environment)
-            }
-            try await cluster.waitUntilReady()
+            try await startInPlace(release, cluster)
             try await expect(release, in: cluster)
             try await finalize(cluster, release, from: commit.level)
             try await expect(release, in: cluster)
             try refreshPhones(release, in: cluster)
         }
+    }
+
+    @Test("each node refuses what needs level 4 without repeating it", .nodes(4))
+    func beforeFinalize() async throws {
+        var commit = Self.commits[2]
+        // Repeats would outlast the client's wait.
+        commit.settings += [
+            Company.timing,
+            "gateway: {oauth: on, public-url: 'https://app.example'}",
+        ]
+        try await Self.with(commit) { cluster, release in
+            try await startInPlace(release, cluster)
+            let token = try #require(release.expected.phones?.first).token
+            let password = try #require(release.expected.users?["shop"]).password
+            let login = Data("shop:\(password)".utf8).base64EncodedString()
+            let form = "grant_type=refresh_token&refresh_token=\(token)"
+            for name in cluster.names {
+                let client = try RawClient(port: cluster.port(of: name), seconds: 40)
+                #expect(try ask(client, ["AUTH", "shop", password]) == ["OK"])
+                let reply = try ask(client, ["SESSION", "REFRESH", token, "ISSUED", "1"])
+                #expect(reply[0].hasPrefix("OLDLEVEL this needs cluster level 4"), "\(reply)")
+                try await cluster.wait {
+                    let app = try RawClient(port: cluster.httpPort(of: name))
+                    app.send(
+                        "POST /auth/token HTTP/1.0\r\nHost: localhost\r\n"
+                            + "Authorization: Basic \(login)\r\n"
+                            + "Content-Type: application/x-www-form-urlencoded\r\n"
+                            + "Content-Length: \(form.utf8.count)\r\n\r\n\(form)"
+                    )
+                    let text = app.all()
+                    try #require(text.contains(" 503 "), "\(text)")
+                    return text.contains("needs cluster level 4")
+                }
+            }
+            try refreshPhones(release, in: cluster)
+        }
+    }
+
+    private func startInPlace(_ release: Release, _ cluster: TestCluster) async throws {
+        let yaml = try String(
+            contentsOfFile: release.directory + "/config.yaml",
+            encoding: .utf8
+        )
+        let id = try #require(
+            yaml.split(separator: "\n").first { $0.hasPrefix("cluster-id: ") }
+        )
+        try cluster.reconfigure("cluster-id: 11111111222233334444555555555555", String(id))
+        try cluster.readConfigurationAgain()
+        for name in cluster.names {
+            let data = release.directory + "/data/" + name
+            try FileManager.default.moveItem(atPath: data, toPath: cluster.data(name))
+        }
+        for name in cluster.names {
+            try cluster.start(name, environment: release.environment)
+        }
+        try await cluster.waitUntilReady()
     }
 
     /// Raises the cluster level, which stays that of the release until then; this needs all nodes.

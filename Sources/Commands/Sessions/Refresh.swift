@@ -124,7 +124,11 @@ extension RequestReader {
         let family = frame.withBytes(2) { RefreshSecret(parsing: $0) }?.family
         let secret = if let family { family } else { try id(frame, 2).secret }
         let (handle, digest) = (try handle(frame, 2), secrets.digest(ofSecret: secret))
-        let action = Action.read { .integer($0.isGenuine(digest, for: handle) ? 1 : 0) }
+        let action = Action.read { machine in
+            // Otherwise an operator's plain refresh would work, and the apps' refreshes would not.
+            guard machine.level >= .fourth else { return RESPValue(.oldLevel(needing: .fourth)) }
+            return .integer(machine.isGenuine(digest, for: handle) ? 1 : 0)
+        }
         return .keyed(slot: handle.slot, action: action)
     }
 

@@ -14,6 +14,7 @@
 import Bytes
 import Commands
 import HoldfastWire
+import Keyspace
 import RaftCore
 package import Routing
 import StateMachine
@@ -187,7 +188,7 @@ extension Dispatcher {
         of request: ClientRequest,
         with result: StepResult
     ) {
-        guard case .failed(let failure, _) = result, !isCount(step) else {
+        guard case .failed(let failure, let error) = result, !isCount(step) else {
             return finish(step, of: request, with: result)
         }
         let isOverdue = node.isOverdue(since: step.tick)
@@ -198,6 +199,11 @@ extension Dispatcher {
         case .unknown where step.ticket != nil && !isOverdue:
             step.ticket?.wasLost = true
             retry(step, of: request)
+        // Only the operator can raise the level, so a repeat would only delay the error.
+        case .oldLevel
+        where error == .oldLevel(needing: .latest)
+            && host.level(of: node.group(ofSlot: step.operation.slot)) < .latest:
+            finish(step, of: request, with: result)
         // The group has receipts, but a new leader may not have applied that level yet.
         case .oldLevel where step.ticket != nil && !isOverdue: retry(step, of: request)
         case .unknown, .oldLevel, .unavailable, .refused: finish(step, of: request, with: result)

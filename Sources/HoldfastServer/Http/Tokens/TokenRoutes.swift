@@ -165,8 +165,9 @@ extension HttpReply: Error {
     /// The text of an error may name nodes, so only its code leaves the cluster.
     static func later(_ result: RESPValue) -> HttpReply {
         guard let error = result.asError else { return later("a node sent an unexpected reply") }
-        return later(
-            error.isUnknownSubcommand ? "this needs cluster level 4" : "try again (\(error.code))"
-        )
+        guard error.isUnknownSubcommand || error.code == "OLDLEVEL" else {
+            return later("try again (\(error.code))")
+        }
+        return later("this needs cluster level 4; see 'holdfast upgrade status'")
     }
 }
