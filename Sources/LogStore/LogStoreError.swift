@@ -155,15 +155,16 @@ extension LogStoreError: CustomStringConvertible {
                 + "'encryption: off' as before."
         case .damage(.backup(let file, 0, .unknownTag(let version))):
             "\(file) is a backup of format \(version), but this version only supports format "
-                + "\(BackupFormat.version). Nothing was restored from it. Restore it with the "
-                + "version of Holdfast that wrote it."
+                + "\(BackupFormat.version). Use the version of Holdfast that wrote it."
         case .damage(.backup(let file, let offset, .truncated)):
             "\(file) is not an intact backup: it is cut short in the part that begins at byte "
-                + "\(offset). Nothing was restored from it. Check the program that wrote or copied "
-                + "it, or use another copy."
+                + "\(offset). Check the program that wrote or copied it, or use another copy."
+        case .damage(.backup(let file, let offset, .trailingBytes)):
+            "\(file) is not an intact backup: unexpected data follows at byte \(offset) or later. "
+                + "Check that nothing was appended to it, such as a second backup."
         case .damage(.backup(let file, let offset, let error)):
             "\(file) is not an intact backup: it is damaged at byte \(offset) or soon after "
-                + "(\(error)). Nothing was restored from it. Use another copy of it."
+                + "(\(error)). Use another copy of it."
         case .damage(let damage):
             "\(damage) This node may have forgotten a vote or an acknowledged entry and must not "
                 + "vote. Keep the directory, check the disk, and start again: if other nodes have "

@@ -47,6 +47,7 @@ struct BackupPipeTests {
                 try expect("head -c \(length) saved | holdfast verify - --record", 65, "cut short")
             }
             try expect("cat saved saved | holdfast verify - --json", 65, "\"sound\":false")
+            try expect("cat saved saved | holdfast verify -", 65, "such as a second backup")
             try expect("holdfast verify - < /dev/zero", 65, "damaged at byte 0")
             // Only the keys show a change in the last bytes.
             let changed = "{ head -c -16 saved; echo 123456789012345; }"
