@@ -97,7 +97,7 @@ package final class NodeView {
     }
 
     package func reader(for id: ApplicationID) -> RequestReader {
-        id == .default ? reader : reader(forOther: id)
+        id.isDefault ? reader : reader(forOther: id)
     }
 
     @inline(never)

@@ -29,7 +29,7 @@ extension ClientState {
     /// Keeps a client within its application. The client's node has done that for a forwarded one.
     @inline(__always)
     private func authorizeByScope(_ request: ClientRequest) -> RefusalReason? {
-        guard node.hasApplications || application != .default, !isFromNode else { return nil }
+        guard node.hasApplications || !application.isDefault, !isFromNode else { return nil }
         switch request.scope {
         case .database: return authorize(database: database)
         case .cluster where isConfined:

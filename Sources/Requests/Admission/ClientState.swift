@@ -133,7 +133,7 @@ package final class ClientState {
     package var database: UInt8 { database(for: selectedDatabase) }
 
     private func database(for number: UInt8) -> UInt8 {
-        guard number == 0, application != .default else { return number }
+        guard number == 0, !application.isDefault else { return number }
         return node.applications[application]?.databases.first ?? 0
     }
 

@@ -25,6 +25,9 @@ package struct ApplicationID: Hashable, Sendable {
 
     package var index: Int { Int(number) }
 
+    /// For the path of each request: in other modules, `!= .default` is a generic call.
+    package var isDefault: Bool { number == 0 }
+
     init(from reader: inout ByteReader) throws(DecodeError) {
         let byte = try reader.readUInt8()
         guard let id = ApplicationID(Int(byte)) else { throw .unknownTag(byte) }
