@@ -22,13 +22,15 @@ package struct ClusterVerdict: Sendable {
     package init(_ status: ClusterStatus) {
         let groups = (0..<status.groupCount).map { GroupHealth($0, status) }
         let members = status.nodes.filter { node in groups.contains { $0.mayInclude(node) } }
-        reasons =
+        let faults =
             members.compactMap { Self.problem(of: $0, groups) }
             + status.unaskedMembers.map { "node \($0): is a member, but its address is unknown" }
             + status.unfinishedChanges
+        // It leaves the level `ok`, for which a script may wait before it finalizes.
+        reasons = faults + [status.unfinishedUpgrade].compactMap(\.self)
         (level, text) =
             status.silence.map { (.down, "Unknown: \($0)") }
-            ?? Self.judge(groups, isFlawless: reasons.isEmpty, isPlaced: status.isPlaced)
+            ?? Self.judge(groups, isFlawless: faults.isEmpty, isPlaced: status.isPlaced)
     }
 
     private static func judge(_ groups: [GroupHealth], isFlawless: Bool, isPlaced: Bool) -> (
@@ -143,6 +145,17 @@ extension ClusterStatus {
     package var silence: String? {
         guard nodes.allSatisfy({ $0.problem != nil }) else { return nil }
         return "no node answers (if they run at other addresses, name one with --node)"
+    }
+
+    /// What to report while the cluster refuses the features of its newest release.
+    package var unfinishedUpgrade: String? {
+        // The highest counts: a node that has just started may not have applied its level yet.
+        let levels = nodes.compactMap(\.levels)
+        guard hasAllLeaders, let active = levels.map(\.active).max(),
+            let supported = levels.map(\.supported).max(), active < supported
+        else { return nil }
+        return "the cluster is at level \(active), and refuses what needs level \(supported): "
+            + "see 'holdfast upgrade status'"
     }
 
     /// Whether any group has a leader. If none has, the lag of the nodes is unknown.

@@ -18,6 +18,9 @@ package struct NodeReport: Sendable {
     /// `false` if the node was removed, or not added yet. Only `ClusterStatus` can know that.
     package var isMember = true
     package var version = ""
+    /// The lowest level of the node's groups, and the highest that it supports; `nil` from an older
+    /// release.
+    package var levels: (active: Int, supported: Int)?
     package var clusterID = ""
     package var uptimeSeconds: Int64 = 0
     /// The moment of the report, by which rates are computed; `nil` from an older release.
@@ -177,6 +180,7 @@ extension NodeReport {
             "cluster_id:\(clusterID)", "last_backup_time:\(lastBackup)",
         ]
         if let uptimeMilliseconds { lines.append("uptime_in_milliseconds:\(uptimeMilliseconds)") }
+        if let levels { lines += ["level:\(levels.active)", "level_max:\(levels.supported)"] }
         if let atRestKeys { lines.append("at_rest_keys:\(atRestKeys.text)") }
         if let transportKeys { lines.append("transport_keys:\(transportKeys.text)") }
         if let certificateSeconds {
@@ -223,6 +227,7 @@ extension NodeReport {
         reportedID = info["node"].flatMap { UInt64($0) }
         address = "\(node.host):\(node.clusterPort)"
         version = info["holdfast_version"] ?? ""
+        if info["level"] != nil { levels = (info.number("level"), info.number("level_max")) }
         clusterID = info["cluster_id"] ?? ""
         uptimeSeconds = Int64(info.number("uptime_in_seconds"))
         uptimeMilliseconds = info["uptime_in_milliseconds"].flatMap { UInt64($0) }

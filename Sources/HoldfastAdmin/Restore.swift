@@ -44,6 +44,8 @@ package struct Restore {
         package var values = 0
         /// Whether database 0 is together.
         package var isTogether = false
+        /// Whether the backup's level is below that of this release.
+        package var needsFinalize = false
         /// Sessions that were ended.
         package var ended = 0
         /// Handles that match no live session of the backup.
@@ -132,7 +134,9 @@ package struct Restore {
                     )
                 )
             }
-            return try createDirectory(backup, keys)
+            var summary = try createDirectory(backup, keys)
+            summary.needsFinalize = levels != [.latest]
+            return summary
         } catch let error as PlacementError {
             throw .reason(.configuration("the groups cannot be placed: \(error)"))
         } catch {

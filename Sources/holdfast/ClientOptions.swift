@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import HoldfastClient
+import HoldfastWire
 import Logging
 
 /// The options of the commands on sessions.
@@ -87,6 +88,9 @@ extension HoldfastError {
         switch code {
         case .refused where refusal?.isAboutLogin == true:
             return "\(message) (\(effect); check --user and the password)"
+        case .refused where ErrorReply("ERR \(message)").isUnknownSubcommand:
+            return "a node runs an older release, which lacks this command; see 'holdfast upgrade "
+                + "status' (\(message))"
         case .refused, .invalidArgument: return message
         case .deadlineExceeded:
             return "the cluster did not answer in time; \(effect) (\(message)). 'holdfast status' "

@@ -137,6 +137,12 @@ struct RestoreCommand: ParsableCommand {
                     + "'authority-id', copy that"
             )
         }
+        if summary.needsFinalize {
+            reportError(
+                "the backup has the level of an earlier release: when all nodes run, 'holdfast "
+                    + "upgrade finalize' enables the newer features"
+            )
+        }
         printOutput(json ? [summary.json(completeUntil)] : summary.lines(directory, ending))
     }
 

@@ -48,10 +48,18 @@ struct Top: AsyncParsableCommand {
             let seconds = (now - previousTime) / .seconds(1)
             printOutput(
                 lines(status, since: previous, seconds)
-                    + lines(loads, since: previousLoads, seconds)
+                    + lines(loads, since: previousLoads, seconds) + upgradeNotes(status)
             )
             (previous, previousLoads, previousTime) = (status, loads, now)
         } while isTerminal
+    }
+
+    private func upgradeNotes(_ status: ClusterStatus) -> [String] {
+        let notes =
+            status.nodes.filter { $0.problem == nil && $0.levels == nil }.map {
+                "\($0.name) runs an older release: its requests count for no application or user"
+            } + [status.unfinishedUpgrade].compactMap(\.self)
+        return notes.isEmpty ? [] : [""] + notes
     }
 
     /// Returns the counts of the nodes that answer, by their ids.

@@ -222,6 +222,12 @@ struct ReleasedDataTests {
         let (options, latest) = (["--config", cluster.configurationPath], ClusterLevel.latest)
         let status = try cluster.holdfast(["upgrade", "status", "--json"] + options)
         #expect(status.text.contains("\"level\":\(level),\"latest\":\(latest)"), "\(status.text)")
+        let warning = "the cluster is at level \(level), and refuses"
+        for command in ["status", "top"] {
+            try await cluster.wait {
+                try cluster.holdfast([command] + options).text.contains(warning)
+            }
+        }
         if level < .third {
             let second = try cluster.holdfast(
                 ["users", "password", "shop", "--retain-current"] + options
@@ -240,6 +246,7 @@ struct ReleasedDataTests {
             let text = "the cluster is at level \(latest)"
             #expect(done.code == 0 && done.text.contains(text), "\(done.text)")
         }
+        #expect(try !cluster.holdfast(["status"] + options).text.contains(warning))
     }
 
     @Test("is restored from a backup", .nodes(4), arguments: commits)
@@ -248,7 +255,7 @@ struct ReleasedDataTests {
             for name in cluster.names {
                 let file = release.directory + "/cluster.backup"
                 let (code, text) = try cluster.restore(name, from: file)
-                #expect(code == 0, "\(text)")
+                #expect(code == 0 && text.contains("upgrade finalize"), "\(text)")
                 try cluster.start(name, environment: release.environment)
             }
             try await cluster.waitUntilReady()

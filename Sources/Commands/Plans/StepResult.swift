@@ -65,6 +65,7 @@ package enum StepResult: Equatable, Sendable {
             switch error.code {
             case _ where error == .unconfirmed: .needsConfirmation
             case _ where error == .recalled: .failed(.recalled, error)
+            case _ where error == .finalOldLevel: .failed(.oldLevel, .oldLevel(needing: .fourth))
             case "MOVED": .failed(.moved, error)
             case "UNAVAILABLE" where error.isNotLeader:
                 .failed(.noLeader, error)
@@ -101,4 +102,7 @@ extension KeyedOperation {
 extension ErrorReply {
     /// For a forwarded write whose connection is closing. All releases repeat it after this error.
     package static let recalled = noLeader("on a closing connection")
+    /// For a node that may run 0.2.0, which repeats a write after OLDLEVEL, and then reports an
+    /// outage. It passes this error on.
+    package static let finalOldLevel = ErrorReply("ERR " + oldLevel(needing: .fourth).text)
 }

@@ -1,5 +1,6 @@
 // Builds the `NodeReport` behind INFO, the metrics and the dashboard from a node's shared state.
 
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import NIOConcurrencyHelpers
@@ -43,6 +44,9 @@ extension NodeContext {
         addMeters(to: &report)
         report.isPlaced = board.isPlaced
         let groups = board.snapshot()
+        report.levels = groups.map(\.level).min().map {
+            (Int($0.rawValue), Int(ClusterLevel.latest.rawValue))
+        }
         report.lastBackup = groups[0].lastBackup
         for status in groups { report.add(status) }
         return report

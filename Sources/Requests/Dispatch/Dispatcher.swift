@@ -12,8 +12,10 @@
 // It must never let a write take effect twice, after a later one of its client and slot, or after
 // its client has given it up; or say "nothing was done" of a write that may take effect.
 
+import Bytes
 package import Commands
 package import HoldfastWire
+import Keyspace
 package import RaftCore
 import Routing
 
@@ -239,6 +241,9 @@ package final class Dispatcher {
                 return end(step, of: request, with: result.reply)
             }
             postponeToConfirm(step, of: request)
+        case .failed(.oldLevel, .oldLevel(needing: .fourth))
+        where state.isForwarder && host.hasMember(below: .fourth):
+            fail(step, of: request, .oldLevel, .finalOldLevel)
         case .failed(let failure, let error): fail(step, of: request, failure, error)
         }
     }

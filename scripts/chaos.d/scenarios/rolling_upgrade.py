@@ -1,5 +1,6 @@
 """Nodes of the last release are upgraded one by one, with steps back and crashes; then the upgrade is finalized."""
 import contextlib
+import functools
 
 from cluster import Cluster
 from common import Unfit
@@ -40,6 +41,19 @@ def check_sessions(cluster: Cluster, sessions: dict[str, str]) -> None:
                 raise Unfit(f"a session that was acknowledged as {status} is {found} at {node.name}")
 
 
+def check_refusal(cluster: Cluster) -> None:
+    """Each node refuses a list in a script with the cause, whichever releases it and the leader run."""
+    def is_refused(node: Node) -> bool:
+        try:
+            node.ask("EVAL", "return redis.call('RPUSH', KEYS[1], 1)", "1", "new-list")
+        except OSError as error:
+            return "OLDLEVEL" in str(error) or "unknown" in str(error).lower() and "command" in str(error)
+        raise Unfit(f"{node.name} has created a list before the upgrade was finalized")
+
+    for node in cluster.members:
+        cluster.wait(functools.partial(is_refused, node), f"{node.name} does not say why it refuses a list")
+
+
 def run(cluster):
     first, *rest = cluster.any(len(cluster.members))
     upgrade, downgrade = cluster.releases.upgrade, cluster.releases.downgrade
@@ -58,6 +72,7 @@ def run(cluster):
         cluster.processes.start(leader)
         cluster.wait_until_caught_up(leader)
         check_sessions(cluster, sessions)
+        check_refusal(cluster)
     cluster.releases.finalize()
     cluster.sleep(2)
     cluster.releases.expect_refusal(cluster.any())
