@@ -149,8 +149,8 @@ extension ClusterStatus {
 
     /// What to report while the cluster refuses the features of its newest release.
     package var unfinishedUpgrade: String? {
-        // The highest counts: a node that has just started may not have applied its level yet.
-        let levels = nodes.compactMap(\.levels)
+        // A node that awaits its users is still replaying group 0, and so its earlier levels.
+        let levels = nodes.filter { !$0.isAwaitingUsers }.compactMap(\.levels)
         guard hasAllLeaders, let active = levels.map(\.active).max(),
             let supported = levels.map(\.supported).max(), active < supported
         else { return nil }

@@ -18,8 +18,7 @@ package struct NodeReport: Sendable {
     /// `false` if the node was removed, or not added yet. Only `ClusterStatus` can know that.
     package var isMember = true
     package var version = ""
-    /// The lowest level of the node's groups, and the highest that it supports; `nil` from an older
-    /// release.
+    /// The level of group 0, and the highest that the node supports; `nil` from an older release.
     package var levels: (active: Int, supported: Int)?
     package var clusterID = ""
     package var uptimeSeconds: Int64 = 0

@@ -43,6 +43,15 @@ struct ClusterVerdictTests {
         #expect(reasons == ["n3 does not know the users yet"])
     }
 
+    @Test("an unfinished upgrade is named, but not the level of a node that catches up")
+    func upgrade() {
+        let old = "1 2 level:3 level_max:4"
+        let verdict = ClusterVerdict(status([old, "1 2", "1 2"]))
+        #expect(verdict.level == .ok && verdict.reasons.map { $0.contains("level 3") } == [true])
+        #expect(status([old, old, "1 2 level:4 level_max:4"]).unfinishedUpgrade == nil)
+        #expect(status([old + " awaiting_users:1", "1 2", "1 2"]).unfinishedUpgrade == nil)
+    }
+
     @Test("a node that its peers refuse is not up, and not counted, whatever it reports itself")
     func refused() {
         let status = status(["1 2 refuses_disks_of:3", "1 2 refuses_disks_of:3", "1 2"])

@@ -44,9 +44,7 @@ extension NodeContext {
         addMeters(to: &report)
         report.isPlaced = board.isPlaced
         let groups = board.snapshot()
-        report.levels = groups.map(\.level).min().map {
-            (Int($0.rawValue), Int(ClusterLevel.latest.rawValue))
-        }
+        report.levels = (Int(groups[0].level.rawValue), Int(ClusterLevel.latest.rawValue))
         report.lastBackup = groups[0].lastBackup
         for status in groups { report.add(status) }
         return report
