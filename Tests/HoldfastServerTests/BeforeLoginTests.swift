@@ -6,6 +6,7 @@ import HoldfastWire
 import NIOCore
 import NIOEmbedded
 import RaftCore
+import Routing
 import StateMachine
 import Testing
 
@@ -53,6 +54,22 @@ struct BeforeLoginTests {
         }
         bench.receive("QUIT\r\n")
         #expect(try bench.written() == "+OK\r\n")
+    }
+
+    @Test("a write that has waited does not outlast its user", arguments: [true, false])
+    func removedUser(isRemoved: Bool) throws {
+        let user = User(name: [97], role: .app, verifier: [])
+        let dispatcher = bench.connection.dispatcher
+        bench.reactor.view.loginRule = .needed
+        bench.connection.state.identity = .user(user)
+        dispatcher.presence.paused()
+        bench.receive("SET a b\r\n")
+        try #require(dispatcher.postponed.count == 1)
+        _ = bench.reactor.node.users.replace(with: isRemoved ? [] : [user])
+        Authentication(bench.connection).usersChanged()
+        dispatcher.submitPostponed()
+        #expect(dispatcher.postponed.isEmpty == isRemoved)
+        #expect(try bench.written().contains("the user was changed") == isRemoved)
     }
 
     @Test("a large request may follow a login that is still being checked")

@@ -27,20 +27,21 @@ struct Caller: Sendable {
 /// The user for whom a call runs, and the application in which.
 struct HttpSender: Sendable {
     /// `nil` if the request has needed no login.
-    private(set) var name: ArraySlice<UInt8>?
-    private var role: UserRole?
+    var user: User? { login.first }
+    var name: ArraySlice<UInt8>? { user?.name }
+    /// Empty, or one user. Each request copies its sender often, and an array is one reference.
+    private var login: [User] = []
     private(set) var application = ApplicationID.default
 
     init() {}
 
     init(_ user: User) {
-        name = user.name
-        role = user.role
+        login = [user]
         application = user.application
     }
 
     /// Whether no role keeps it from what an operator may do.
-    var isUnrestricted: Bool { role?.allows(.admin) != false }
+    var isUnrestricted: Bool { user?.role.allows(.admin) != false }
 
     /// Enters the application that a request names. Returns the problem if it cannot.
     mutating func choose(_ name: String, at node: NodeContext) -> String? {

@@ -13,11 +13,16 @@ struct LoginProgress {
     fileprivate var nonce: [UInt8] = []
     /// Whether credentials were accepted without a check, because there were no users.
     fileprivate var isUnchecked = false
+    fileprivate var hasEnded = false
 
     mutating func newNonce() -> [UInt8] {
         nonce = Array("\(UInt64.random(in: 0 ... .max))-\(UInt64.random(in: 0 ... .max))".utf8)
         return nonce
     }
+}
+
+extension ClientConnection {
+    var hasLoginEnded: Bool { login.hasEnded }
 }
 
 struct Authentication {
@@ -50,9 +55,7 @@ struct Authentication {
     /// Closes the connection if its login is no longer valid: the client reconnects and logs in
     /// again. Running requests are answered first, because one of them may have made the change.
     func usersChanged() {
-        guard reactor.view.applications[client.application] != nil else {
-            return connection.closeAfterRunningRequests()
-        }
+        guard reactor.view.applications[client.application] != nil else { return endLogin() }
         switch client.identity {
         case .cluster: break
         case .anonymous where connection.login.isUnchecked && reactor.view.loginRule == .needed:
@@ -63,8 +66,13 @@ struct Authentication {
         case .user(let user):
             if reactor.node.users.isCurrent(user) { return }
             client.identity = .anonymous
-            connection.closeAfterRunningRequests()
+            endLogin()
         }
+    }
+
+    private func endLogin() {
+        connection.login.hasEnded = true
+        connection.closeAfterRunningRequests()
     }
 
     /// Logs the client in. Calls `completion` with the error reply, or with `nil` on success: at

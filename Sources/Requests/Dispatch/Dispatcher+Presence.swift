@@ -82,6 +82,11 @@ extension Dispatcher {
     /// Returns whether a step may go to its group or its leader now. If not, postpones or ends it.
     func mayWrite(_ step: RequestStep, of request: ClientRequest) -> Bool {
         guard step.isWrite else { return true }
+        // After a pause, a node can admit a write just before it learns of its user's removal.
+        if step.wasPostponed || step.tick < node.ticks, client?.hasLoginEnded == true {
+            fail(step, of: request, .refused, .loginEnded)
+            return false
+        }
         noteEndOfInput()
         if presence.isLate { lateUntil = max(lateUntil, request.sequence + 1) }
         let host = host
@@ -134,6 +139,10 @@ extension Dispatcher {
 }
 
 extension ErrorReply {
+    fileprivate static let loginEnded = notDone(
+        "UNAVAILABLE the user was changed while the write waited",
+        advice: ". Log in again"
+    )
     fileprivate static let givenUp = notDone(
         "UNAVAILABLE the connection is closing, and the write has waited",
         advice: ". Keep the connection open until the reply; if the node is stopping, use another"

@@ -25,6 +25,8 @@ package protocol DispatchClient: AnyObject {
     var hasInputEnded: Bool { get }
     /// Whether the end of the input would be noticed now.
     var isReading: Bool { get }
+    /// Whether the client's user was removed or changed since its login.
+    var hasLoginEnded: Bool { get }
     var unstartedInput: Dispatcher.UnstartedInput { get }
     /// Returns the cluster port of a node, as this client reaches it.
     func endpoint(of node: NodeID) -> (host: String, port: Int)?

@@ -36,6 +36,8 @@ final class NodeConnection: DispatchClient {
     var hasRequests: Bool { !pipeline.isEmpty }
     var isReading: Bool { socket.isReading }
 
+    var hasLoginEnded: Bool { false }
+
     var unstartedInput: Dispatcher.UnstartedInput {
         isQueued || holdsParsing ? .requests : parser.bufferedBytes > 0 ? .partial : .none
     }
