@@ -50,7 +50,7 @@ struct HttpRoutesTests {
         #expect(readings(users: ["ops", "ops:metrics"]).count == 2)
     }
 
-    @Test("a removed node serves only monitoring, and reports its removal")
+    @Test("a removed or starting node serves only monitoring, and says why")
     func removedNode() {
         func reason(_ rule: LoginRule, _ access: Access, isRemote: Bool = false) -> String {
             HttpLogin.outdatedUsersError(rule: rule, access: access, isRemoteWithoutUsers: isRemote)
@@ -60,8 +60,10 @@ struct HttpRoutesTests {
         #expect(reason(.removed, .admin).contains("was removed"))
         #expect(reason(.removed, .monitor, isRemote: true).contains("was removed"))
         #expect(reason(.removed, .monitor).isEmpty)
-        #expect(reason(.unknown, .admin).contains("try later"))
-        #expect(reason(.unknown, .checker).isEmpty)
+        for access in [Access.user, .checker, .app, .admin] {
+            #expect(reason(.unknown, access).contains("try later"))
+        }
+        #expect(reason(.unknown, .monitor).isEmpty)
     }
 }
 

@@ -5,9 +5,9 @@
 //     users             a user whose role allows the access
 //     no users          every client; in protected mode, only clients on the node's own host
 //
-// Just after startup, or after its removal, a node's list of users may be outdated. It then refuses
-// administrative requests. If the list is empty, it also refuses remote clients: users may have
-// been added since. A removed node also refuses session checks, as its standalone port does.
+// Just after startup, or after its removal, a node's list of users may be outdated. It then serves
+// only monitoring. If the list is empty, it also refuses remote clients: users may have been added
+// since.
 
 import ClusterConfig
 import Commands
@@ -141,14 +141,11 @@ struct HttpLogin {
         access: Access,
         isRemoteWithoutUsers: Bool
     ) -> String? {
+        guard access != .monitor || isRemoteWithoutUsers else { return nil }
         switch rule {
         case .notNeeded, .neededUnlessLocal, .needed: return nil
-        case .unknown:
-            guard access == .admin || isRemoteWithoutUsers else { return nil }
-            return "this node does not know the users yet; try later"
-        case .removed:
-            guard access != .monitor || isRemoteWithoutUsers else { return nil }
-            return "this node was removed from the cluster; connect to another one"
+        case .unknown: return "this node does not know the users yet; try later"
+        case .removed: return "this node was removed from the cluster; connect to another one"
         }
     }
 

@@ -39,6 +39,9 @@ struct Readiness {
     func forProxies() async -> String? {
         if let reason = node.notMemberReason { return reason }
         let failed = await failedReads(within: .milliseconds(node.configuration.timing.electionMax))
+        if failed.isEmpty, node.users.rule == .unknown {
+            return "this node does not know the users yet"
+        }
         guard 1..<node.configuration.groupCount ~= failed.count else { return failed.first?.reason }
         let others = await cluster.value().nodes.filter { $0.id != node.id.rawValue }
         return failed.first { failure in
