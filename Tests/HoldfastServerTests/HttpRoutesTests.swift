@@ -37,6 +37,21 @@ struct HttpRoutesTests {
         )
     }
 
+    @Test("a starting node does not guess the application of a trusted proxy")
+    func unknownApplications() throws {
+        let bench = try TestNode(peers: [5, 6])
+        let node = bench.reactor.node
+        let request = try HttpRequest.get("/", "Authorization: Basic YTpi")
+        for rule in [LoginRule.unknown, .needed] {
+            node.users.rule = rule
+            var sender = HttpSender()
+            let problems = [
+                HttpLogin(node).ambiguity(ofTrusted: request), sender.choose("shop", at: node),
+            ]
+            #expect(problems.allSatisfy { ($0 == HttpLogin.usersUnknown) == (rule == .unknown) })
+        }
+    }
+
     @Test("basic authentication finds a name with colons, and a password with colons")
     func colons() throws {
         let encoded = Data("ops:metrics:pass:word".utf8).base64EncodedString()

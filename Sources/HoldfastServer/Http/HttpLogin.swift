@@ -43,6 +43,7 @@ struct HttpLogin {
         case given(Reading)
     }
 
+    static let usersUnknown = "this node does not know the users yet; try later"
     static let challengeHeader = ("WWW-Authenticate", "Basic realm=\"Holdfast\", charset=\"UTF-8\"")
 
     private let node: NodeContext
@@ -102,8 +103,13 @@ struct HttpLogin {
     /// Returns the problem if a trusted proxy names an application's user instead of a path. Its
     /// check must not run in `default`. Nor may the login choose: it may be the browser's header.
     func ambiguity(ofTrusted request: HttpRequest) -> String? {
-        guard request.headers["Authorization"].first != nil, !node.users.applications.isSingle
-        else { return nil }
+        guard request.headers["Authorization"].first != nil else { return nil }
+        if node.users.rule == .unknown,
+            !Self.readings(of: request, from: .basic, node.users).isEmpty
+        {
+            return Self.usersUnknown
+        }
+        guard !node.users.applications.isSingle else { return nil }
         let users = Self.readings(of: request, from: .basic, node.users).compactMap {
             node.users.user(named: $0.name)
         }
@@ -144,7 +150,7 @@ struct HttpLogin {
         guard access != .monitor || isRemoteWithoutUsers else { return nil }
         switch rule {
         case .notNeeded, .neededUnlessLocal, .needed: return nil
-        case .unknown: return "this node does not know the users yet; try later"
+        case .unknown: return usersUnknown
         case .removed: return "this node was removed from the cluster; connect to another one"
         }
     }

@@ -4,6 +4,7 @@
 import Commands
 import NIOCore
 import RaftCore
+import Requests
 import StateMachine
 import Synchronization
 
@@ -45,10 +46,12 @@ struct HttpSender: Sendable {
 
     /// Enters the application that a request names. Returns the problem if it cannot.
     mutating func choose(_ name: String, at node: NodeContext) -> String? {
+        let isCurrent = node.users.rule != .unknown
         let id = node.users.applications.id(named: name.utf8)
         guard id == application || isUnrestricted else {
             return "the user does not belong to the application '\(name)'"
         }
+        guard id != nil || isCurrent else { return HttpLogin.usersUnknown }
         guard let id else { return "there is no application '\(name)'; see 'holdfast apps list'" }
         application = id
         return nil
