@@ -32,13 +32,14 @@ class Membership(Part):
         change.join(2 * START_SECONDS)
         if problems or change.is_alive():
             raise Unfit(f"members {' '.join(words)}: {problems or 'does not end'}")
-        cluster.members = members
-        cluster.config = cluster.write_config(members)
-        cluster.note(f"members: {' '.join(words)}")
+        # First, because a node that is still starting would miss its name in the new configuration.
         if leaving:
             leaving.process.kill()
             leaving.process.wait()
             leaving.may_end_with = {-signal.SIGKILL}
+        cluster.members = members
+        cluster.config = cluster.write_config(members)
+        cluster.note(f"members: {' '.join(words)}")
 
     def change_members(self, words, problems):
         cluster = self.cluster
