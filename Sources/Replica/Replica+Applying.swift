@@ -12,7 +12,7 @@
 import Bytes
 import Keyspace
 import RaftCore
-import StateMachine
+package import StateMachine
 
 /// An entry whose commands are being applied.
 struct EntryInProgress: Sendable {
@@ -32,6 +32,15 @@ struct EntryInProgress: Sendable {
 extension Replica {
     /// Whether the state is exactly that after `applied`, with no part of the next entry.
     package var isBetweenEntries: Bool { currentEntry == nil }
+
+    /// Returns the users if the whole log were committed. Decodes all entries that are not applied.
+    package func loggedUsers() -> [User] {
+        var users = LoggedUsers(after: machine)
+        for entry in raft.log.slice(after: applied, through: raft.log.last.index) {
+            if case .command(let payload) = entry.content { users.read(entry: payload) }
+        }
+        return users.all
+    }
 
     private var hasStepsLeft: Bool { machine.steps &- stepsBeforeTurn < tuning.stepsPerTurnMax }
 

@@ -114,6 +114,7 @@ final class HttpExchange: Sendable {
                 LargeWork.run(if: request.mustLeaveLoop) { serve(observed, gateway, sender) }
             case .refused(let refusal):
                 let reason = String(buffer: refusal.body).dropLast()
+                guard refusal.status != .serviceUnavailable else { return refuse(String(reason)) }
                 refuse("this proxy is not in gateway.trusted-proxies, and was refused: \(reason)")
             }
         }

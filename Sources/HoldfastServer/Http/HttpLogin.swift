@@ -77,7 +77,7 @@ struct HttpLogin {
             return done(checkWithoutUsers(request, access, rule))
         }
         let readings = Self.readings(of: request, from: source, node.users)
-        guard !readings.isEmpty else { return done(Self.challenge) }
+        guard !readings.isEmpty else { return done(challenge) }
         Self.logIn(readings, node.users, on: loop) {
             [address = request.address, application = request.application] outcome in
             switch outcome {
@@ -85,7 +85,7 @@ struct HttpLogin {
                 done(refusal(of: user, address, access) ?? admit(HttpSender(user), to: application))
             case .refused:
                 node.recordDenial(.loginRefused, from: address)
-                done(Self.challenge)
+                done(challenge)
             case .tooMany:
                 done(.refused(HttpReply(.serviceUnavailable, "too many logins wait; try later\n")))
             }
@@ -104,15 +104,11 @@ struct HttpLogin {
     /// check must not run in `default`. Nor may the login choose: it may be the browser's header.
     func ambiguity(ofTrusted request: HttpRequest) -> String? {
         guard request.headers["Authorization"].first != nil else { return nil }
-        if node.users.rule == .unknown,
-            !Self.readings(of: request, from: .basic, node.users).isEmpty
-        {
-            return Self.usersUnknown
-        }
-        guard !node.users.applications.isSingle else { return nil }
-        let users = Self.readings(of: request, from: .basic, node.users).compactMap {
-            node.users.user(named: $0.name)
-        }
+        let isStarting = node.users.rule == .unknown
+        guard isStarting || !node.users.applications.isSingle else { return nil }
+        let readings = Self.readings(of: request, from: .basic, node.users)
+        if isStarting, !readings.isEmpty { return Self.usersUnknown }
+        let users = readings.compactMap { node.users.user(named: $0.name) }
         guard users.contains(where: { $0.application != .default }) else { return nil }
         return "a trusted proxy cannot choose its application by a login; use /apps/NAME/auth/..."
     }
@@ -209,9 +205,11 @@ struct HttpLogin {
             }
     }
 
-    private static var challenge: Decision {
-        var reply = HttpReply(.unauthorized, "log in as a user of the cluster\n")
-        reply.headers = [challengeHeader]
+    /// Also 401 at a starting node: after a 503 a browser would not ask for the password again.
+    private var challenge: Decision {
+        let doubt = node.users.rule == .unknown ? "; this node may not know the newest yet" : ""
+        var reply = HttpReply(.unauthorized, "log in as a user of the cluster\(doubt)\n")
+        reply.headers = [Self.challengeHeader]
         return .refused(reply)
     }
 

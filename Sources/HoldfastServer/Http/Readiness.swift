@@ -28,7 +28,7 @@ struct Readiness {
             let numbers = leaderless.map { "\($0)" }.joined(separator: ", ")
             return "no leader in groups \(numbers)"
         }
-        guard node.users.rule != .unknown else { return "this node does not know the users yet" }
+        guard node.users.rule != .unknown else { return HttpLogin.usersUnknown }
         let failed = await failedReads(within: Limits.probeTimeout, except: leaderless)
         return isPlaced && failed.count + leaderless.count < count ? nil : failed.first?.reason
     }
@@ -40,7 +40,7 @@ struct Readiness {
         if let reason = node.notMemberReason { return reason }
         let failed = await failedReads(within: .milliseconds(node.configuration.timing.electionMax))
         if failed.isEmpty, node.users.rule == .unknown {
-            return "this node does not know the users yet"
+            return HttpLogin.usersUnknown
         }
         guard 1..<node.configuration.groupCount ~= failed.count else { return failed.first?.reason }
         let others = await cluster.value().nodes.filter { $0.id != node.id.rawValue }

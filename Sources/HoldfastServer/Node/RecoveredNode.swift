@@ -54,6 +54,7 @@ struct RecoveredNode {
             ),
             logger: logger
         )
+        node.users.start(with: replicas[0].loggedUsers(), at: replicas[0].raft.log.last.index)
         let reactors = loops.enumerated().map { index, loop in
             Reactor(index: index, loop: loop, node: node, replicas: replicas)
         }

@@ -20,7 +20,9 @@ extension Reactor {
         let applications = group.replica.machine.applications
         let haveApplicationsChanged = applications != node.users.applications
         if haveApplicationsChanged { node.users.applications = applications }
-        let haveUsersChanged = node.users.replace(with: group.replica.machine.userList)
+        let haveUsersChanged =
+            !node.users.isAhead(of: group.replica.applied)
+            && node.users.replace(with: group.replica.machine.userList)
         let rule = currentRule(isProtected: group.replica.isClosed)
         node.users.rule = rule
         publishFirstDatabase(of: group, isCurrent: rule != .unknown)

@@ -26,6 +26,8 @@ final class UserDirectory: Sendable {
         /// Recent slow checks that refused a login. A client with an outdated password repeats it.
         var refused: Set<SlowCheck> = []
         var areKnown = false
+        /// The last entry of group 0 at startup.
+        var startIndex = LogIndex.zero
         var rule = LoginRule.unknown
         /// The groups from which this node was removed.
         var removals: Set<GroupID> = []
@@ -96,6 +98,17 @@ final class UserDirectory: Sendable {
 
     func user(named name: [UInt8]) -> User? {
         state.withLockedValue { state in state.positions[name[...]].map { state.users[$0] } }
+    }
+
+    /// Sets the users of the stored log, by which a starting node admits monitoring.
+    func start(with users: [User], at index: LogIndex) {
+        state.withLockedValue { $0.startIndex = index }
+        _ = replace(with: users)
+    }
+
+    /// Whether the users of the stored log are still newer than those after `applied`.
+    func isAhead(of applied: LogIndex) -> Bool {
+        state.withLockedValue { !$0.areKnown && applied < $0.startIndex }
     }
 
     /// Replaces the users. Returns `false` if they are unchanged.

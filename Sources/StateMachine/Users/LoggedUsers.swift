@@ -1,0 +1,25 @@
+// Finds the users at the end of a log that is not applied yet. A node learns only from a leader what
+// is committed, so without a majority it would keep the users of its snapshot, however old.
+
+package struct LoggedUsers {
+    private var users: UserTable
+    private var applications: ApplicationTable
+
+    package init(after machine: StateMachine) {
+        (users, applications) = (machine.users, machine.applications)
+    }
+
+    package var all: [User] { users.all }
+
+    /// Ignores invalid bytes: the replica reports them when it applies the entry.
+    package mutating func read(entry: ArraySlice<UInt8>) {
+        guard var payload = try? EntryPayload(decoding: entry) else { return }
+        while let command = try? payload.next() {
+            switch command.withoutAuditWrapper {
+            case .user(let change): _ = users.apply(change, applications)
+            case .applications(let change): _ = try? applications.apply(change, users: users.all)
+            default: break
+            }
+        }
+    }
+}
