@@ -252,7 +252,9 @@ final class PeerLink {
     private func failed(_ error: any Error) {
         guard case .connecting = state else { return }
         if !isUnreachable {
-            log(.warning, "cannot reach peer; retrying", ["reason": "\(error)"])
+            let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
+            let reason = (cause as? IOError).map { String(cString: strerror($0.errnoCode)) }
+            log(.warning, "cannot reach peer; retrying", ["reason": "\(reason ?? "\(cause)")"])
         }
         if useNextAddress() { return connect() }
         isUnreachable = true

@@ -54,7 +54,8 @@ final class HandshakeWatcher: ChannelInboundHandler, RemovableChannelHandler {
         let channel = context.channel
         let watcher = NIOLoopBound(self, eventLoop: context.eventLoop)
         let failure = Encryption.Failure(
-            description: "the handshake timed out after \(limit.nanoseconds / 1_000_000) ms"
+            description: "no answer to the handshake in \(limit.nanoseconds / 1_000_000) ms: the "
+                + "other side may be frozen or overloaded"
         )
         timeout = context.eventLoop.scheduleTask(in: limit) {
             watcher.value.finish(.failure(failure))
