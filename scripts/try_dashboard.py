@@ -116,7 +116,7 @@ def fill(origin: str, node: Connection, cluster: Connection) -> None:
 
 
 def check_pages(browser: Browser) -> None:
-    browser.expect("1 keys", "Application cache uses 9")
+    browser.expect("1 keys", "application cache uses 9")
     browser.wait("a recent backup", lambda: re.search(r"(just now|\d min ago) last backup", browser.text()))
     for page in PAGES:
         browser.click(f"#tabs [data-page={page}]")

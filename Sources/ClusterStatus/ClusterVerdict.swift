@@ -6,7 +6,7 @@ package struct ClusterVerdict: Sendable {
     package enum Level: String, Sendable {
         /// All requests are served, and no node needs attention.
         case ok
-        /// All requests are served, but a node needs attention.
+        /// All requests are served, but a node or an application needs attention.
         case warning
         /// Some requests fail, or may fail.
         case partial
@@ -26,11 +26,13 @@ package struct ClusterVerdict: Sendable {
             members.compactMap { Self.problem(of: $0, groups) }
             + status.unaskedMembers.map { "node \($0): is a member, but its address is unknown" }
             + status.unfinishedChanges
-        // It leaves the level `ok`, for which a script may wait before it finalizes.
-        reasons = faults + [status.unfinishedUpgrade].compactMap(\.self)
-        (level, text) =
+        reasons = faults + status.warnings
+        let judged: (level: Level, text: String) =
             status.silence.map { (.down, "Unknown: \($0)") }
             ?? Self.judge(groups, isFlawless: faults.isEmpty, isPlaced: status.isPlaced)
+        text = judged.text
+        // An upgrade leaves the level `ok`, for which a script may wait before it finalizes.
+        level = judged.level == .ok && !status.fullShares.isEmpty ? .warning : judged.level
     }
 
     private static func judge(_ groups: [GroupHealth], isFlawless: Bool, isPlaced: Bool) -> (
@@ -145,6 +147,18 @@ extension ClusterStatus {
     package var silence: String? {
         guard nodes.allSatisfy({ $0.problem != nil }) else { return nil }
         return "no node answers (if they run at other addresses, name one with --node)"
+    }
+
+    /// What needs attention, although no node is at fault.
+    package var warnings: [String] { fullShares + [unfinishedUpgrade].compactMap(\.self) }
+
+    /// Begins at 90 %, as the alert does: a write is refused before the share reaches 100 %.
+    fileprivate var fullShares: [String] {
+        let current = nodes.filter { $0.isMember && !$0.isAwaitingUsers }
+        let shares = Dictionary(current.flatMap(\.usedShares), uniquingKeysWith: max)
+        return shares.filter { $0.value >= 90 }.sorted { $0.key < $1.key }.map {
+            "application \($0.key) uses \($0.value) % of its --max-memory, at which its logins fail"
+        }
     }
 
     /// What to report while the cluster refuses the features of its newest release.

@@ -34,6 +34,8 @@ package struct NodeReport: Sendable {
     package var residentBytes: Int?
     /// The limit of `memoryBytes`; 0 for no limit.
     package var memoryBytesMax = 0
+    /// The percentage of its limit that each application with a limit uses, by name.
+    package var usedShares: [String: UInt64] = [:]
     package var disk = DiskCondition.ok
     package var diskFreeBytes: UInt64?
     /// The number of groups in which the node has lost part of its log and is repairing it from
@@ -196,6 +198,9 @@ extension NodeReport {
                 "config_needs_restart:\(reload.pending.joined(separator: ","))",
             ]
         }
+        if !usedShares.isEmpty {
+            lines.append("app_memory_percent:" + Self.text(usedShares.map { ($0.key, $0.value) }))
+        }
         if isStopping { lines.append("stopping:1") }
         if isAwaitingUsers { lines.append("awaiting_users:1") }
         if isPlaced { lines.append("placed:1") }
@@ -238,6 +243,7 @@ extension NodeReport {
         datasetBytes = info.number("used_memory_dataset")
         residentBytes = info["used_memory_rss"].flatMap { Int($0) }
         memoryBytesMax = info.number("maxmemory")
+        usedShares = Self.counts(info["app_memory_percent"])
         disk = DiskCondition(rawValue: info["disk"] ?? DiskCondition.ok.rawValue) ?? .unknown
         diskFreeBytes = info["disk_free_bytes"].flatMap { UInt64($0) }
         repairing = info.number("groups_repairing")

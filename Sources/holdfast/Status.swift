@@ -32,7 +32,7 @@ struct Status: AsyncParsableCommand {
                     + "majority; with 'replicas', 'holdfast rebalance' spreads them"
             )
         }
-        if !json, let text = status.unfinishedUpgrade { reportError("warning: \(text)") }
+        for text in status.warnings where !json { reportError("warning: \(text)") }
         if !status.hasAllLeaders { throw ExitCode(1) }
     }
 }

@@ -48,17 +48,17 @@ struct Top: AsyncParsableCommand {
             let seconds = (now - previousTime) / .seconds(1)
             printOutput(
                 lines(status, since: previous, seconds)
-                    + lines(loads, since: previousLoads, seconds) + upgradeNotes(status)
+                    + lines(loads, since: previousLoads, seconds) + footnotes(status)
             )
             (previous, previousLoads, previousTime) = (status, loads, now)
         } while isTerminal
     }
 
-    private func upgradeNotes(_ status: ClusterStatus) -> [String] {
+    private func footnotes(_ status: ClusterStatus) -> [String] {
         let notes =
             status.nodes.filter { $0.problem == nil && $0.levels == nil }.map {
                 "\($0.name) runs an older release: its requests count for no application or user"
-            } + [status.unfinishedUpgrade].compactMap(\.self)
+            } + status.warnings
         return notes.isEmpty ? [] : [""] + notes
     }
 

@@ -52,6 +52,15 @@ struct ClusterVerdictTests {
         #expect(status([old + " awaiting_users:1", "1 2", "1 2"]).unfinishedUpgrade == nil)
     }
 
+    @Test("an application that is nearly full on any current node is a warning")
+    func fullShare() {
+        let (low, high) = ("1 2 app_memory_percent:a=89,b=91", "1 2 app_memory_percent:b=99")
+        let verdict = ClusterVerdict(status([low, high, "1 2"]))
+        #expect(verdict.level == .warning && verdict.text == "Serving; it survives one failure")
+        #expect(verdict.reasons.map { $0.hasPrefix("application b uses 99 %") } == [true])
+        #expect(status([high + " awaiting_users:1", "1 2", "1 2"]).warnings.isEmpty)
+    }
+
     @Test("a node that its peers refuse is not up, and not counted, whatever it reports itself")
     func refused() {
         let status = status(["1 2 refuses_disks_of:3", "1 2 refuses_disks_of:3", "1 2"])

@@ -122,6 +122,7 @@ def fill_share(cluster: Cluster, shop: Backends, blog: Backends) -> None:
     count = next((number for number in range(1000) if not shop.log_in_browser(f"visitor-{number}")), 0)
     expect(count > 100, "shop's share does not fill, or too early")
     expect(not shop.log_in_phone("carol"), "a full application still logs phones in")
+    expect("application shop uses" in cluster.tool("top --interval 1"), "top does not name the full application")
     blog.log_in("carol")
     expect_apart(shop, blog, "alice")
     cluster.tool("apps set shop --max-memory 64MiB")

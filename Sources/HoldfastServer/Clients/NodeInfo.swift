@@ -103,7 +103,10 @@ struct NodeInfo {
                 let count = led.reduce(0) { $0 + $1.usage.databases[Int(number)].count }
                 return count == 0 ? nil : "db\(number):keys=\(count),expires=0,avg_ttl=0"
             }
-        case "Holdfast" where confinement != nil: return report.withoutClientAddresses.holdfastLines
+        case "Holdfast" where confinement != nil:
+            var shared = report.withoutClientAddresses
+            shared.usedShares = [:]
+            return shared.holdfastLines
         case "History" where confinement != nil: return []
         case "Users" where isMonitor: return node.userLoads.enumerated().map { $1.line($0) }
         case "Holdfast": return report.holdfastLines

@@ -47,6 +47,12 @@ extension NodeContext {
         report.levels = (Int(groups[0].level.rawValue), Int(ClusterLevel.latest.rawValue))
         report.lastBackup = groups[0].lastBackup
         for status in groups { report.add(status) }
+        let applications = users.applications
+        for quota in applications.quotas {
+            let used = groups.reduce(0) { $0 + $1.usage.memoryBytes(of: quota.scope) }
+            let name = applications.name(of: quota.scope.id)
+            report.usedShares[name] = UInt64(clamping: 100 * used / quota.bytes)
+        }
         return report
     }
 

@@ -14,9 +14,6 @@ const hasSeveralApplications = () => applicationNames.length > 1;
 /** Returns the percentage of its limit that an application uses on the fullest node; 0 without a limit. */
 const usedShare = (app) => (app["max-memory"] > 0 ? Math.floor((100 * app["fullest-node"]) / app["max-memory"]) : 0);
 
-const applicationWarnings = () => (usage?.apps ?? []).filter((app) => usedShare(app) >= nearlyFull)
-  .map((app) => `Application ${app.name} uses ${usedShare(app)} % of its memory limit`);
-
 /** Formats numbers with their runs joined, as "0, 3–15". The order stays: clients start in the first. */
 function ranges(numbers) {
   const runs = [];

@@ -32,7 +32,6 @@ function showHealth(cluster, all) {
   const reasons = [
     isFailing && `${compact(share)} % of the requests fail`,
     ...reasonsByZone(cluster),
-    ...applicationWarnings(),
     isInDoubt && `If only ${viewer.node} is cut off, the other nodes may still serve.`,
   ].filter(Boolean);
   showVerdict(level === "ok" && reasons.length > 0 ? "warning" : level, text, reasons);
