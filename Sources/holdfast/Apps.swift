@@ -186,6 +186,7 @@ extension UserOptions {
         // The cluster looked for keys while the application could still write.
         let settled = await known.listing()
         let new = settled.databases(of: name)
+        await known.warnOfRules(in: Set(old).symmetricDifference(new))
         let returned = settled.databasesWithKeys.filter { old.contains($0) && !new.contains($0) }
         guard !isForced, let database = returned.first else { return settled }
         reportError(

@@ -155,6 +155,26 @@ private func table(_ rules: [ReplyFields]) -> [String] {
 }
 
 extension KnownCluster {
+    /// Names the rules of databases that have changed hands. They stay, because a middleware may
+    /// have moved with its database.
+    func warnOfRules(in databases: Set<Int64>) async {
+        guard !databases.isEmpty else { return }
+        guard case .array(let rules)? = try? await administer(["SESSION-KEYS", "LIST"]) else {
+            return reportError(
+                "warning: databases keep their rules; see 'holdfast session-keys list'"
+            )
+        }
+        for rule in rules.map(ReplyFields.init)
+        where databases.contains(Int64(clamping: rule.number("database") ?? 0)) {
+            let database = rule.shown("database")
+            reportError(
+                "note: database \(database) keeps its rule '\(rule.shown("prefix"))', which drops "
+                    + "writes to deleted keys (\(rule.shown("marks")) now). If its new owner has no "
+                    + "such sessions: 'holdfast session-keys remove PREFIX --database \(database)'"
+            )
+        }
+    }
+
     @discardableResult
     fileprivate func sessionKeys(_ arguments: [String]) async -> RESPValue {
         await require(["SESSION-KEYS"] + arguments)

@@ -27,6 +27,8 @@ struct ApplicationTests {
                 )
             )
             #expect(try blog.ask("SET 0 \(value)") == ["OK"])
+            try await cluster.wait { try company.tool("status").contains("application shop uses") }
+            #expect(try !blog.ask("INFO").joined().contains("shop"))
             // A cluster client adds up the replies of all nodes.
             try await cluster.wait {
                 try ["n1", "n2", "n3"].flatMap {
@@ -206,7 +208,9 @@ struct ApplicationTests {
             #expect(try company.tool("session-keys add sess:").contains("real number"))
 
             try company.connect("blog").ask("SET b 1")
-            try company.tool("apps set blog --databases 4 --force")
+            try company.tool("session-keys add old: --database 4")
+            let notes = try company.tool("apps set blog --databases 4 --force")
+            #expect(notes.contains("database 4 keeps its rule 'old:'") && !notes.contains("sess:"))
             let heir = try company.connect("default")
             #expect(try heir.ask("SELECT 3") + heir.ask("GET b") == ["OK", "1"])
 
@@ -255,7 +259,19 @@ struct ApplicationTests {
                         type: "application/x-www-form-urlencoded"
                     ).status
                 }
-                #expect(refreshes == [400, 400, 200])
+                #expect(refreshes == [400, 503, 200])
+                let token = pair[after: "refresh-token"]
+                let forged = pair[after: "id"].prefix { $0 != "." } + id.drop { $0 != "." }
+                let revocations = try [token, String(forged)].map {
+                    let type = "application/x-www-form-urlencoded"
+                    return try company.request(
+                        "/auth/revoke",
+                        as: nil,
+                        body: "token=" + $0,
+                        type: type
+                    ).status
+                }
+                #expect(revocations == [503, 200])
             }
             let body = #"{"subject":"user-0"}"#
             #expect(
@@ -265,6 +281,23 @@ struct ApplicationTests {
             #expect(
                 try company.request("/apps/shop/v1/sessions", as: "shop", body: long).status == 200
             )
+        }
+    }
+
+    @Test("a node that starts without a majority is monitored by the users of its log")
+    func monitoredAlone() async throws {
+        try await TestCluster.with(groupCount: 1, settings: [Company.timing]) { cluster in
+            var company = try Company(cluster)
+            for name in ["old", "new"] { try company.addUser(name, "--role monitor") }
+            try company.tool("users remove old")
+            // An entry can be applied before it is durable here, but a clean stop stores it.
+            for name in ["n2", "n3"] { try cluster.crash(name) }
+            #expect(try cluster.terminate("n1") == 0)
+            try cluster.start("n1")
+            try await cluster.wait { (try? company.request("/metrics", as: "new").status) == 200 }
+            let statuses = try ["old", nil].map { try company.request("/metrics", as: $0).status }
+            #expect(statuses == [401, 401])
+            #expect(try company.request("/v1/sessions", as: "shop", body: "{}").status == 503)
         }
     }
 

@@ -14,15 +14,8 @@ struct ApplicationSecrets: SessionSecrets {
     let base: any SessionSecrets
     let application: ApplicationID
 
-    /// To match another application's digest, a secret would need a chosen SHA-256.
     func digest(of secret: UnsafeRawBufferPointer) -> SecretDigest {
-        let hash = base.digest(of: secret)
-        return SecretDigest(
-            hash.word0 ^ UInt64(application.number),
-            hash.word1,
-            hash.word2,
-            hash.word3
-        )
+        base.digest(of: secret).moved(from: .default, to: application)
     }
 
     /// Equal requests of two applications must not derive the same handle. No purpose of
@@ -50,6 +43,14 @@ struct ApplicationSecrets: SessionSecrets {
 
     func open(_ sealed: [UInt8], of handle: SessionHandle, for old: SessionID) -> SessionID? {
         base.open(sealed, of: handle, for: old)
+    }
+}
+
+extension SecretDigest {
+    /// Returns the digest of the same secret in another application. To match it from here, a
+    /// secret would need a chosen SHA-256.
+    func moved(from old: ApplicationID, to new: ApplicationID) -> SecretDigest {
+        SecretDigest(word0 ^ UInt64(old.number ^ new.number), word1, word2, word3)
     }
 }
 

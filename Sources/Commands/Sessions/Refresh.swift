@@ -120,14 +120,17 @@ extension RequestReader {
         return MachineTime(millisecondsSince1970: number)
     }
 
+    /// Replies 1 or 0, or -1 for a token of another application.
     func genuine(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let family = frame.withBytes(2) { RefreshSecret(parsing: $0) }?.family
         let secret = if let family { family } else { try id(frame, 2).secret }
         let (handle, digest) = (try handle(frame, 2), secrets.digest(ofSecret: secret))
-        let action = Action.read { machine in
+        let action = Action.read { [own = application.id] machine in
             // Otherwise an operator's plain refresh would work, and the apps' refreshes would not.
             guard machine.level >= .fourth else { return RESPValue(.oldLevel(needing: .fourth)) }
-            return .integer(machine.isGenuine(digest, for: handle) ? 1 : 0)
+            if machine.isGenuine(digest, for: handle) { return .integer(1) }
+            let foreign = digest.moved(from: own, to: machine.application(of: handle) ?? own)
+            return .integer(machine.isGenuine(foreign, for: handle) ? -1 : 0)
         }
         return .keyed(slot: handle.slot, action: action)
     }

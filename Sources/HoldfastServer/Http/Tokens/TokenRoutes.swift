@@ -93,7 +93,10 @@ struct TokenRoutes {
             call(.words("HOLDFAST", "GENUINE") + [token], at: node, as: proxy) { result in
                 switch result {
                 case .integer(1): write(request, for: sender, at: node, as: proxy)
-                case .integer(0): answer(request.reply(to: .unknownSession))
+                case .integer(-1) where proxy.user == nil && exchange.request.application == nil:
+                    // The proxy has named no application. A 200 would acknowledge a lost logout.
+                    answer(.later("for this token the proxy must use /apps/NAME\(route.rawValue)"))
+                case .integer: answer(request.reply(to: .unknownSession))
                 default: answer(.later(result))
                 }
             }
