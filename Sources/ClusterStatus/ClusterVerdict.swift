@@ -157,7 +157,7 @@ extension ClusterStatus {
         let current = nodes.filter { $0.isMember && !$0.isAwaitingUsers }
         let shares = Dictionary(current.flatMap(\.usedShares), uniquingKeysWith: max)
         return shares.filter { $0.value >= 90 }.sorted { $0.key < $1.key }.map {
-            "application \($0.key) uses \($0.value) % of its --max-memory, at which its logins fail"
+            "application \($0.key) uses \($0.value) % of its --max-memory; when full, logins fail"
         }
     }
 

@@ -169,7 +169,7 @@ extension KnownCluster {
             let database = rule.shown("database")
             reportError(
                 "note: database \(database) keeps its rule '\(rule.shown("prefix"))', which drops "
-                    + "writes to deleted keys (\(rule.shown("marks")) now). If its new owner has no "
+                    + "writes to deleted keys (\(rule.shown("marks")) now). If its owner has no "
                     + "such sessions: 'holdfast session-keys remove PREFIX --database \(database)'"
             )
         }

@@ -1,5 +1,5 @@
-// Finds the users at the end of a log that is not applied yet. A node learns only from a leader what
-// is committed, so without a majority it would keep the users of its snapshot, however old.
+// Finds the users at the end of a log that is not applied yet. A node learns only from a leader
+// what is committed, so without a majority it would keep the users of its snapshot, however old.
 
 package struct LoggedUsers {
     private var users: UserTable
