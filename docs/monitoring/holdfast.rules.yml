@@ -74,6 +74,15 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of all requests fail because the cluster cannot serve them"
 
+      - alert: HoldfastTokenRequestsFail
+        expr: >-
+          sum by (job, route) (rate(holdfast_gateway_token_replies_total{status="503"}[5m]))
+          / sum by (job, route) (rate(holdfast_gateway_token_replies_total[5m])) > 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.route }} get 503"
+
       - alert: HoldfastSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(holdfast_sync_duration_seconds_bucket[5m]))) > 0.5
         for: 5m

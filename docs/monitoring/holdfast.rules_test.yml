@@ -136,6 +136,7 @@ tests:
       - {series: 'holdfast_app_memory_bytes{app="default", instance="n1"}', values: '95x30'}
       - {series: 'holdfast_app_memory_limit_bytes{app="default", instance="n1"}', values: '0x30'}
       - {series: 'holdfast_clients{instance="n1"}', values: '99x30'}
+      - {series: 'holdfast_gateway_token_replies_total{route="/auth/revoke", status="503"}', values: '0+10x30'}
       - {series: 'holdfast_clients_limit{instance="n1"}', values: '100x30'}
       - {series: 'holdfast_sync_duration_seconds_bucket{le="0.262144", instance="n1"}', values: '0+10x30'}
       - {series: 'holdfast_sync_duration_seconds_bucket{le="1.048576", instance="n1"}', values: '0+20x30'}
@@ -151,6 +152,7 @@ tests:
         eval_time: 25m
         exp_samples:
           - {labels: '{alertname="HoldfastRequestsFail"}', value: 1}
+          - {labels: '{alertname="HoldfastTokenRequestsFail"}', value: 1}
           - {labels: '{alertname="HoldfastGuessedIDs"}', value: 1}
           - {labels: '{alertname="HoldfastDenials"}', value: 1}
           - {labels: '{alertname="HoldfastChecksFail"}', value: 1}
