@@ -6,7 +6,7 @@ package struct ClusterVerdict: Sendable {
     package enum Level: String, Sendable {
         /// All requests are served, and no node needs attention.
         case ok
-        /// All requests are served, but a node or an application needs attention.
+        /// All groups serve, but a node or an application needs attention.
         case warning
         /// Some requests fail, or may fail.
         case partial

@@ -59,7 +59,7 @@ extension ClusterStatus {
             )
         }
         lines += unfinishedChanges
-        lines += [silence, accessAdvice].compactMap(\.self)
+        lines += [accessAdvice ?? silence].compactMap(\.self)
         let absent = silence != nil || accessAdvice != nil ? "?" : "none"
         lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]
         for group in 0..<groupCount {

@@ -205,8 +205,11 @@ package final class ApplicationsPlan: Plan {
             new.memoryBytesMax == table[id]?.memoryBytesMax
             && stored <= bytesOnFullestNode(of: table.scope(of: id))
         guard new.memoryBytesMax > 0, new.memoryBytesMax < stored, !isNoFuller else { return }
+        let amount =
+            new.databases == old
+            ? "stores \(stored) bytes" : "would store \(stored) bytes with these databases"
         throw ErrorReply(
-            "ERR '\(name)' stores \(stored) bytes, more than the limit of \(new.memoryBytesMax); "
+            "ERR '\(name)' \(amount), more than the limit of \(new.memoryBytesMax); "
                 + "choose a higher one, or delete data first"
         )
     }

@@ -54,7 +54,7 @@ final class HandshakeWatcher: ChannelInboundHandler, RemovableChannelHandler {
         let channel = context.channel
         let watcher = NIOLoopBound(self, eventLoop: context.eventLoop)
         let failure = Encryption.Failure(
-            description: "no answer to the handshake in \(limit.nanoseconds / 1_000_000) ms: the "
+            description: "the handshake timed out after \(limit.nanoseconds / 1_000_000) ms: the "
                 + "other side may be frozen or overloaded"
         )
         timeout = context.eventLoop.scheduleTask(in: limit) {
