@@ -294,9 +294,21 @@ struct ApplicationTests {
             for name in ["n2", "n3"] { try cluster.crash(name) }
             #expect(try cluster.terminate("n1") == 0)
             try cluster.start("n1")
-            try await cluster.wait { (try? company.request("/metrics", as: "new").status) == 200 }
+            try await cluster.wait {
+                let metrics = try? company.request("/metrics", as: "new").text
+                return metrics?.contains("holdfast_app_sessions") == true
+                    && (try? RawClient(port: cluster.clusterPort(of: "n1"))) != nil
+            }
             let statuses = try ["old", nil].map { try company.request("/metrics", as: $0).status }
             #expect(statuses == [401, 401])
+            for (user, reply) in [("old", "-NOAUTH"), ("shop", "-NOAUTH"), ("new", "# Server")] {
+                let client = try RawClient(port: cluster.clusterPort(of: "n1"), seconds: 30)
+                #expect(try client.ask("INFO")[0].hasPrefix("-NOAUTH"))
+                let login = try client.ask(["AUTH", user, company.passwords[user] ?? ""])[0]
+                #expect(login.hasPrefix(user == "new" ? "OK" : "-UNAVAILABLE"))
+                #expect(try client.ask("INFO")[0].hasPrefix(reply))
+            }
+            #expect(try company.tool("status", as: "new", exits: 1).contains("none"))
             #expect(try company.request("/v1/sessions", as: "shop", body: "{}").status == 503)
         }
     }

@@ -11,7 +11,7 @@ struct Company {
     static let timing = "timing: {election: 3s, parking: 60s, commit: 60s}"
 
     let cluster: TestCluster
-    private var passwords: [String: String] = [:]
+    private(set) var passwords: [String: String] = [:]
 
     init(_ cluster: TestCluster) throws {
         self.cluster = cluster

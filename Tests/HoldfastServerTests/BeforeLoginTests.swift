@@ -133,6 +133,16 @@ struct BeforeLoginTests {
         #expect(replies == 2_000)
     }
 
+    @Test("outdated users still keep strangers out", arguments: [LoginRule.unknown, .removed])
+    func outdatedUsers(rule: LoginRule) throws {
+        _ = bench.node.users.replace(with: [User(name: [97], role: .app, verifier: [])])
+        bench.reactor.view.loginRule = rule
+        for command in ["INFO", "CLIENT LIST", "SLOWLOG GET", "CONFIG GET *"] {
+            bench.receive(command + "\r\n")
+            #expect(try bench.written().hasPrefix("-NOAUTH"), "\(command)")
+        }
+    }
+
     @Test("a node that has left only group 0 lets no stranger write to its other groups")
     func halfRemoved() throws {
         let bench = try TestNode()

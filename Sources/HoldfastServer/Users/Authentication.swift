@@ -90,11 +90,9 @@ struct Authentication {
             connection.login.nonce = []
             return finishLogin(isProven ? .cluster : nil, completion)
         }
-        if reactor.view.loginRule == .unknown {
-            return completion(RefusalReason.usersUnknown.error.text)
-        }
-        let users = reactor.node.users
+        let (users, isStarting) = (reactor.node.users, reactor.view.loginRule == .unknown)
         guard users.isLoginRequired else {
+            if isStarting { return completion(RefusalReason.usersUnknown.error.text) }
             // While there are no users, any name and password are accepted, so that clients can be
             // configured in advance. A password without a name gets the error of Redis.
             if credentials.user == nil { return completion(Self.noPasswordError) }
@@ -102,13 +100,18 @@ struct Authentication {
             return completion(nil)
         }
         let name = credentials.user ?? Array("default".utf8)
-        switch users.check(name, credentials.password, on: reactor.loop) {
-        case .checked(let user): finishLogin(user.map { .user($0) }, completion)
-        case .tooMany: completion(Self.tooManyLoginsError)
-        case .later(let answer):
-            answer.assumeIsolated().whenSuccess { user in
-                finishLogin(user.map { .user($0) }, completion)
+        func checked(_ user: User?) {
+            guard isStarting, user.map(client.mayInspect) != true else {
+                return finishLogin(user.map { .user($0) }, completion)
             }
+            // No WRONGPASS: the password may be newer than this node's users.
+            if user == nil { reactor.node.recordDenial(.loginRefused, from: client.origin.address) }
+            completion(RefusalReason.usersUnknown.error.text)
+        }
+        switch users.check(name, credentials.password, on: reactor.loop) {
+        case .checked(let user): checked(user)
+        case .tooMany: completion(Self.tooManyLoginsError)
+        case .later(let answer): answer.assumeIsolated().whenSuccess(checked)
         }
     }
 

@@ -9,7 +9,7 @@ import Bytes
 package import Commands
 package import HoldfastWire
 import RaftCore
-import StateMachine
+package import StateMachine
 
 extension ClientState {
     /// Returns `nil` if the request may run.
@@ -89,7 +89,8 @@ extension ClientState {
             return .noUsersYet
         case .needed: return authorizeByRole(request)
         case .removed: return authorizeOnRemovedNode(request)
-        case .unknown: return request.needsUsers ? .usersUnknown : nil
+        case .unknown where request.needsUsers: return .usersUnknown
+        case .unknown: return host.hasUsers ? authorizeByRole(request) : nil
         }
     }
 
@@ -152,7 +153,7 @@ extension ClientState {
     /// Checks a request to a removed node, whose list of users may be outdated. Allows only:
     ///
     /// - requests for one group on the cluster port, which the node just redirects;
-    /// - commands that the node answers itself, except those for operators if there are users.
+    /// - commands that the node answers itself; with users by role, and none for operators.
     private func authorizeOnRemovedNode(_ request: ClientRequest) -> RefusalReason? {
         let isForOperators = request.access.requiresClusterPort
         switch request.operation {
@@ -160,7 +161,8 @@ extension ClientState {
             // A node that has left only group 0 would serve the request without a login.
             return node.isPlaced && host.hasUsers ? .removedNode : nil
         case .local where request.usesData: return .removedNode
-        case .local where !(isForOperators && host.hasUsers): return nil
+        case .local where !host.hasUsers: return nil
+        case .local where !isForOperators: return authorizeByRole(request)
         case .keyed, .local, .multiGroup, nil:
             return isAnonymous && isForOperators ? .loginRequired : .removedNode
         }
@@ -170,8 +172,15 @@ extension ClientState {
     /// waits at most as long as a request waits for a leader (`parkingTicks`).
     func mustWaitForUsers(_ request: ClientRequest) -> Bool {
         if hasClusterKeys { return false }
-        return request.needsUsers
-            && !node.isOverdue(since: request.tick)
+        // The tool logs in only when told to, and must get a status during an outage.
+        if hasMissedLogin, case .local(.authenticate) = request.operation { return false }
+        return request.needsUsers && !node.isOverdue(since: request.tick)
+    }
+
+    /// Whether a starting node accepts the login, for commands such as INFO. A backend should try
+    /// another node, and an application's databases may have changed.
+    package func mayInspect(as user: User) -> Bool {
+        user.role.spansCluster || (hasMissedLogin && user.application.isDefault)
     }
 }
 
@@ -190,7 +199,7 @@ extension ClientRequest {
     }
 
     /// Whether the request must wait while the list of users may be outdated. Most commands that
-    /// the node answers itself, such as PING and INFO, are served meanwhile.
+    /// the node answers itself, such as PING and INFO, are served by the stored users meanwhile.
     fileprivate var needsUsers: Bool {
         switch operation {
         case .local(.authenticate(let credentials)): !credentials.isClusterLogin
