@@ -59,6 +59,8 @@ package struct NodeReport: Sendable {
     package var refusedBy: [String] = []
     /// Whether the node was asked to stop, and only serves until its balancers have noticed that.
     package var isStopping = false
+    /// Whether the node knows of its removal, and so serves no data.
+    package var hasLeft = false
     /// After a start, the node admits no clients until it has the latest users.
     package var isAwaitingUsers = false
     /// `nil` in a report that was parsed from INFO.
@@ -203,6 +205,7 @@ extension NodeReport {
         }
         if isStopping { lines.append("stopping:1") }
         if isAwaitingUsers { lines.append("awaiting_users:1") }
+        if hasLeft { lines.append("removed:1") }
         if isPlaced { lines.append("placed:1") }
         if let restored { lines.append("restored:\(restored)") }
         lines += unknownIDs.lines("unknown_ids") + denials.lines("denials")
@@ -256,6 +259,7 @@ extension NodeReport {
         waitsFor = (info["waits_for"] ?? "").split(separator: ",").map(String.init)
         isStopping = info["stopping"] == "1"
         isAwaitingUsers = info["awaiting_users"] == "1"
+        hasLeft = info["removed"] == "1"
         isPlaced = info["placed"] == "1"
         isTogether = info["database_0"] == "together"
         restored = info["restored"]

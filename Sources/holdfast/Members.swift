@@ -215,7 +215,13 @@ struct ChangeOptions: ParsableArguments {
             oldName: oldName,
             options: connection.words(with: cluster)
         )
+        let nodes =
+            known.nodes.contains { $0.id == goal.old } || goal.old == nil
+            ? known.nodes : await known.withAllMembers().nodes
         let view = try await run.untilDone { printOutput($0.lines) }
+        if wait, let old = nodes.first(where: { $0.id == goal.old }) {
+            try await known.waitUntilRemovalIsKnown(at: old)
+        }
         guard view.isPlaced else {
             let scope = goal.new == nil ? "any of the" : "all"
             return printOutput("done: \(result) in \(scope) \(known.groupCount) groups")
@@ -226,5 +232,23 @@ struct ChangeOptions: ParsableArguments {
         let advice = goal.old == nil ? "; 'holdfast rebalance' moves groups to it" : ""
         if let new = goal.new { printOutput("done: \(new.name) is a member\(advice)") }
         if let old = goal.old { printOutput("done: node \(old.rawValue) is not a member") }
+    }
+}
+
+extension KnownCluster {
+    /// A node serves some requests until it notices its removal, and misses changes of users.
+    fileprivate func waitUntilRemovalIsKnown(at node: NodeConfiguration) async throws {
+        let deadline = ContinuousClock.now + .seconds(15)
+        var isAnnounced = false
+        // An older release reports neither its levels nor its removal.
+        while let report = try? await identify(node), report.levels != nil, !report.hasLeft {
+            guard ContinuousClock.now < deadline else {
+                return reportError("warning: \(node.name) may still serve clients: stop it now")
+            }
+            if !isAnnounced { printOutput("waiting until \(node.name) stops serving") }
+            isAnnounced = true
+            // The node sends no notice, so ask again.
+            try await Task.sleep(for: .milliseconds(250))
+        }
     }
 }

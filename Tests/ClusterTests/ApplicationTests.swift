@@ -313,6 +313,22 @@ struct ApplicationTests {
         }
     }
 
+    @Test("a node serves nobody once its removal is done, and says why after a restart too")
+    func removedNode() async throws {
+        try await TestCluster.with(groupCount: 3, settings: [Company.timing]) { cluster in
+            let company = try Company(cluster)
+            let client = try company.connect("default", to: "n3")
+            try company.tool("members remove --node n3")
+            #expect(try client.ask("SET a 1")[0].contains("was removed"))
+            try cluster.crash("n3")
+            try cluster.start("n3")
+            try await cluster.wait {
+                let reply = try? RawClient(port: cluster.port(of: "n3")).ask("SESSION LIST a")
+                return reply?.first?.contains("was removed") == true
+            }
+        }
+    }
+
     @Test("a restore into more groups keeps them apart, and applies the logouts of all")
     func restore() async throws {
         try await TestCluster.with(nodeCount: 1, groupCount: 2) { cluster in

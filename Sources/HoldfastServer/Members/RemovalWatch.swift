@@ -1,5 +1,5 @@
 // Detects that this node was removed from a group. The group stops sending to a removed node and
-// rejects its pre-votes; that does no harm, but the operator should know. If this node has known no
+// rejects its pre-votes; meanwhile it would serve by outdated users. If this node has known no
 // leader of a group for a while, it finds the leader through the other nodes and checks the
 // leader's member list.
 
@@ -7,18 +7,19 @@ import ClusterStatus
 import HoldfastWire
 import NIOCore
 import RaftCore
+import Requests
 import Routing
 
 struct RemovalWatch {
     let context: NodeContext
     let reactors: [Reactor]
 
-    private static let interval = Duration.seconds(3)
+    private static let interval = Duration.seconds(1)
 
     /// Polls until the task is cancelled.
     func run() async {
         var previouslyLeaderless: Set<Int> = []
-        var previouslyRemoved: Set<Int> = []
+        var previouslyRemoved: [GroupMembers] = []
         while !Task.isCancelled {
             do {
                 // No message notifies a node of its removal, so it polls the other nodes.
@@ -26,34 +27,38 @@ struct RemovalWatch {
             } catch {
                 return
             }
+            guard context.users.rule != .removed else { continue }
             let groups = context.board.snapshot()
             let leaderless = Set(groups.indices.filter { isLeaderless(groups[$0]) })
             let candidates = leaderless.intersection(previouslyLeaderless)
             previouslyLeaderless = leaderless
             let removed = candidates.isEmpty ? [] : await removals(among: candidates)
-            // The removal may not be committed yet, and may be undone: report it only if two
-            // consecutive checks find it.
-            for group in removed.intersection(previouslyRemoved) { report(group) }
+            // A removal may be undone until its leader has committed the log that contained it.
+            for now in removed {
+                let isCommitted = previouslyRemoved.contains {
+                    $0.group == now.group && $0.term == now.term && $0.last <= now.commit
+                }
+                if isCommitted { report(now.group) }
+            }
             previouslyRemoved = removed
         }
     }
 
-    /// Whether this node is a member, as far as it knows, but knows no leader.
+    /// Whether this node has the group, but knows no leader. After a restart its own log may
+    /// already lack it as a member.
     private func isLeaderless(_ group: GroupStatus) -> Bool {
-        group.leader == nil && group.membership[context.id] != nil
+        group.leader == nil && !group.isAbsent && !group.membership.members.isEmpty
     }
 
     /// Returns the groups whose leaders report that this node is not a member any more.
-    private func removals(among groups: Set<Int>) async -> Set<Int> {
+    private func removals(among groups: Set<Int>) async -> [GroupMembers] {
         let view = await MembershipView.fetch(
             KnownCluster(context.configuration, context.encryption),
             known: context.members.members
         )
-        return groups.filter { number in
+        return groups.compactMap { view.groups[$0] }.filter { group in
             // A placed group that has moved away is dropped instead.
-            guard let group = view.groups[number], number == 0 || group.placedLeader == nil else {
-                return false
-            }
+            guard group.group == 0 || group.placedLeader == nil else { return false }
             // An id above `highestID` was never added, so it cannot have been removed.
             return group[context.id] == nil && group.highestID >= context.id.rawValue
         }

@@ -104,9 +104,11 @@ struct Authentication {
             guard isStarting, user.map(client.mayInspect) != true else {
                 return finishLogin(user.map { .user($0) }, completion)
             }
+            let error = RefusalReason.usersUnknown.error.text
+            guard user == nil else { return completion(error) }
+            reactor.node.recordDenial(.loginRefused, from: client.origin.address)
             // No WRONGPASS: the password may be newer than this node's users.
-            if user == nil { reactor.node.recordDenial(.loginRefused, from: client.origin.address) }
-            completion(RefusalReason.usersUnknown.error.text)
+            completion(error + ". The name or the password may also be wrong")
         }
         switch users.check(name, credentials.password, on: reactor.loop) {
         case .checked(let user): checked(user)
