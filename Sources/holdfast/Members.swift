@@ -219,7 +219,13 @@ struct ChangeOptions: ParsableArguments {
             known.nodes.contains { $0.id == goal.old } || goal.old == nil
             ? known.nodes : await known.withAllMembers().nodes
         let view = try await run.untilDone { printOutput($0.lines) }
-        if wait, let old = nodes.first(where: { $0.id == goal.old }) {
+        // If another node answers at the old one's address, that has stopped.
+        if wait, let old = nodes.first(where: { $0.id == goal.old }),
+            !view.nodes.contains(where: {
+                $0.id != old.id && view.isAnswering($0.id)
+                    && ($0.host, $0.clusterPort) == (old.host, old.clusterPort)
+            })
+        {
             try await known.waitUntilRemovalIsKnown(at: old)
         }
         guard view.isPlaced else {
@@ -240,15 +246,18 @@ extension KnownCluster {
     fileprivate func waitUntilRemovalIsKnown(at node: NodeConfiguration) async throws {
         let deadline = ContinuousClock.now + .seconds(15)
         var isAnnounced = false
-        // An older release reports neither its levels nor its removal.
-        while let report = try? await identify(node), report.levels != nil, !report.hasLeft {
-            guard ContinuousClock.now < deadline else {
-                return reportError("warning: \(node.name) may still serve clients: stop it now")
-            }
-            if !isAnnounced { printOutput("waiting until \(node.name) stops serving") }
+        while let report = try? await identify(node) {
+            if report.hasLeft { return }
+            // An older release reports neither its levels nor its removal.
+            guard report.levels != nil, ContinuousClock.now < deadline else { break }
+            if !isAnnounced { reportError("waiting until \(node.name) stops serving") }
             isAnnounced = true
             // The node sends no notice, so ask again.
             try await Task.sleep(for: .milliseconds(250))
         }
+        reportError(
+            "warning: \(node.name) (id \(node.number)) has not confirmed its removal. If it still "
+                + "runs, stop it: until it notices, it may serve clients by outdated users"
+        )
     }
 }

@@ -321,6 +321,7 @@ struct ApplicationTests {
             try company.tool("members remove --node n3")
             #expect(try client.ask("SET a 1")[0].contains("was removed"))
             try cluster.crash("n3")
+            #expect(try company.tool("members remove --node n3").contains("has not confirmed"))
             try cluster.start("n3")
             try await cluster.wait {
                 let reply = try? RawClient(port: cluster.port(of: "n3")).ask("SESSION LIST a")
