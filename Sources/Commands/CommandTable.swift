@@ -51,6 +51,14 @@ package enum CommandTable {
                 local: .nonce
             ),
             CommandRow(
+                "HOLDFAST FROM number",
+                "Names the node that forwards on this connection.",
+                .node,
+                .connection,
+                .arguments,
+                RequestReader.forwardingNode
+            ),
+            CommandRow(
                 "HOLDFAST REPORT",
                 "Returns this node's settings, metrics and recent warnings, without secrets.",
                 .monitor,

@@ -242,7 +242,7 @@ struct ChangeOptions: ParsableArguments {
 }
 
 extension KnownCluster {
-    /// A node serves some requests until it notices its removal, and misses changes of users.
+    /// Until a node notices its removal, it accepts clients whose requests stall or fail.
     fileprivate func waitUntilRemovalIsKnown(at node: NodeConfiguration) async throws {
         let deadline = ContinuousClock.now + .seconds(15)
         var isAnnounced = false
@@ -257,7 +257,7 @@ extension KnownCluster {
         }
         reportError(
             "warning: \(node.name) (id \(node.number)) has not confirmed its removal. If it still "
-                + "runs, stop it: until it notices, it may serve clients by outdated users"
+                + "runs, stop it: until it notices, clients may go on choosing it"
         )
     }
 }

@@ -330,6 +330,23 @@ struct ApplicationTests {
         }
     }
 
+    @Test("a node that was removed while frozen cannot serve a removed user through the others")
+    func removedWhileFrozen() async throws {
+        try await TestCluster.with(groupCount: 3, settings: [Company.timing]) { cluster in
+            let company = try Company(cluster)
+            let clients = try (0..<12).map { _ in try company.connect("default", to: "n3") }
+            for (number, client) in clients.enumerated() { try client.ask("SET \(number) old") }
+            try cluster.freeze("n3")
+            try company.tool("members remove --node n3")
+            try company.tool("users remove default")
+            try cluster.signal("n3", SIGCONT)
+            for (number, client) in clients.enumerated() {
+                client.send("SET \(number) new\r\nQUIT\r\n")
+            }
+            for client in clients { #expect(client.all().hasPrefix("-UNAVAILABLE")) }
+        }
+    }
+
     @Test("a restore into more groups keeps them apart, and applies the logouts of all")
     func restore() async throws {
         try await TestCluster.with(nodeCount: 1, groupCount: 2) { cluster in

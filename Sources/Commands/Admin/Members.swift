@@ -124,3 +124,12 @@ extension RequestReader {
         return UInt64(id)
     }
 }
+
+extension RequestReader {
+    func forwardingNode(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard let id = UInt64(String(decoding: frame.bytes(2), as: UTF8.self)) else {
+            throw .notInteger
+        }
+        return .local(.forwardingNode(id))
+    }
+}

@@ -55,6 +55,10 @@ struct NodeCommands {
             return .array([.text("\(now / 1_000_000)"), .text("\(now % 1_000_000)")])
         case .cluster(let query): return reply(to: query)
         case .nonce: return .bulk(connection.login.newNonce()[...])
+        case .forwardingNode(let id):
+            connection.login.forwardingNode = NodeID(id)
+            Authentication(connection).membersChanged()
+            return .ok
         case .upgradeStatus: return levels
         case .users(let query): return reply(to: query)
         case .salt(let name): return reactor.node.users.salt(of: name).map(RESPValue.text) ?? .null

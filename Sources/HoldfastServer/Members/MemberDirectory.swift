@@ -112,6 +112,12 @@ final class MemberDirectory: Sendable {
         return node.reachable(from: address)
     }
 
+    /// Whether the node was removed from group 0, which has the users. A higher id than that group
+    /// has had belongs to a new member of which this node has not heard yet.
+    func hasLeft(_ id: NodeID) -> Bool {
+        state.withLockedValue { $0.memberships[0][id] == nil && id <= $0.memberships[0].highestID }
+    }
+
     /// All members.
     var byID: [NodeID: NodeConfiguration] { state.withLockedValue { $0.members } }
 

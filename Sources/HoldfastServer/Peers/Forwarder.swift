@@ -22,7 +22,7 @@ final class Forwarder {
     private enum State {
         case idle
         case connecting
-        /// This node logs in and sends HELLO. Requests wait for the reply to HELLO.
+        /// This node logs in and names itself. Requests wait for the last reply.
         case handshaking(any Channel, HandshakeStep)
         case open(any Channel)
         case closed
@@ -30,7 +30,7 @@ final class Forwarder {
 
     /// The awaited reply. Older releases reject `HOLDFAST NONCE`; then there is no login.
     private enum HandshakeStep {
-        case nonce, login, hello
+        case nonce, login, hello, origin
     }
 
     private let peer: NodeConfiguration
@@ -201,6 +201,15 @@ final class Forwarder {
                 // For example, the peer has too many clients. No request was sent yet.
                 return channel.close(promise: nil)
             }
+            // Without keys there are no users whose changes a removed node could miss.
+            guard reactor.node.encryption.login.hasKeys else { fallthrough }
+            sendHandshake(
+                with: ["HOLDFAST", "FROM", "\(reactor.node.id.rawValue)"],
+                .origin,
+                channel
+            )
+        case .origin:
+            // An older release replies with an error, and serves anyway.
             state = .open(channel)
             flush()
         }

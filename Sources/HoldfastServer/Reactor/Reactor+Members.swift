@@ -128,7 +128,13 @@ extension Reactor {
         } else if group.memberState == .member {
             group.memberState = .leaving
         }
-        guard node.members.update(group.id, membership) == .changed else { return }
+        let update = node.members.update(group.id, membership)
+        for reactor in reactors where group.id.rawValue == 0 {
+            reactor.loop.execute {
+                for each in reactor.connections.values { Authentication(each).membersChanged() }
+            }
+        }
+        guard update == .changed else { return }
         if membership[node.id] != nil { node.admissions.setJoining(false) }
         for reactor in reactors { reactor.loop.execute { reactor.peers.membersChanged() } }
     }

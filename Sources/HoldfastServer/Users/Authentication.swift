@@ -3,6 +3,7 @@
 import Commands
 import HoldfastWire
 import NIOCore
+import RaftCore
 import Requests
 import StateMachine
 import Transport
@@ -14,6 +15,7 @@ struct LoginProgress {
     /// Whether credentials were accepted without a check, because there were no users.
     fileprivate var isUnchecked = false
     fileprivate var hasEnded = false
+    var forwardingNode: NodeID?
 
     mutating func newNonce() -> [UInt8] {
         nonce = Array("\(UInt64.random(in: 0 ... .max))-\(UInt64.random(in: 0 ... .max))".utf8)
@@ -68,6 +70,12 @@ struct Authentication {
             client.identity = .anonymous
             endLogin()
         }
+    }
+
+    /// Stops trusting a removed node. It may not know of its removal, and has outdated users.
+    func membersChanged() {
+        guard let id = connection.login.forwardingNode else { return }
+        client.isFromRemovedNode = reactor.node.members.hasLeft(id)
     }
 
     private func endLogin() {

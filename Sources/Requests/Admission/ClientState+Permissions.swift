@@ -1,6 +1,6 @@
 // Checks whether a client may run a request, by its identity and the node's `LoginRule`. Only the
 // node that a client is connected to checks permissions; other nodes trust the requests that it
-// forwards.
+// forwards, until it is removed.
 //
 // "The cluster's keys" are the secret keys that all nodes share. A client that has proven that it
 // has them, such as a node or the operator's tool, passes all checks here.
@@ -15,7 +15,7 @@ extension ClientState {
     /// Returns `nil` if the request may run.
     func authorize(_ request: ClientRequest) -> RefusalReason? {
         if request.access == .anyone { return nil }
-        if hasClusterKeys { return authorizeByScope(request) }
+        if hasClusterKeys { return isFromRemovedNode ? .removedNode : authorizeByScope(request) }
         let error =
             requiresClusterKeys(request)
             ? .onlyForNodes(isLoggedIn: !isAnonymous)

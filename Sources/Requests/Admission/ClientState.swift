@@ -80,6 +80,7 @@ package final class ClientState {
     var selectedDatabase: UInt8 = 0
     package var transaction = ClientTransaction()
     package var isSubscriber = false
+    package var isFromRemovedNode = false
     /// The name of `NodeNames` by which the client has announced itself as a node.
     private var nodeName: String?
     /// Whether a request was refused because the client had not logged in.
