@@ -94,7 +94,8 @@ import Testing
             let first = await connection.request(ByteBuffer(string: "PING\r\n"), deadline: deadline)
             // The node is in back-off: the next call fails the same way without a connection.
             let next = node.connection(now: .distantPast)
-            #expect("\(first)".contains("WRONGPASS"))
+            // The refusal may close the connection before the first request is queued.
+            #expect(["WRONGPASS", "the connection is closed"].contains { "\(first)".contains($0) })
             #expect("\(next)".contains("WRONGPASS"))
             await node.shutDown()
             #expect(nodes[0].requests.isEmpty)
