@@ -244,7 +244,7 @@ struct ChangeOptions: ParsableArguments {
 extension KnownCluster {
     /// Until a node notices its removal, it accepts clients whose requests stall or fail.
     fileprivate func waitUntilRemovalIsKnown(at node: NodeConfiguration) async throws {
-        let deadline = ContinuousClock.now + .seconds(15)
+        let deadline = ContinuousClock.now + .seconds(30)
         var isAnnounced = false
         while let report = try? await identify(node) {
             if report.hasLeft { return }

@@ -332,7 +332,8 @@ struct ApplicationTests {
 
     @Test("a node that was removed while frozen cannot serve a removed user through the others")
     func removedWhileFrozen() async throws {
-        try await TestCluster.with(groupCount: 3, settings: [Company.timing]) { cluster in
+        try await TestCluster.with(groupCount: 3, settings: ["timing: {election: 3s, parking: 8s}"])
+        { cluster in
             let company = try Company(cluster)
             let clients = try (0..<12).map { _ in try company.connect("default", to: "n3") }
             for (number, client) in clients.enumerated() { try client.ask("SET \(number) old") }

@@ -1,5 +1,5 @@
 // Detects that this node was removed from a group. The group stops sending to a removed node and
-// rejects its pre-votes; meanwhile it would serve by outdated users. If this node has known no
+// rejects its pre-votes; meanwhile the requests of its clients wait. If this node has known no
 // leader of a group for a while, it finds the leader through the other nodes and checks the
 // leader's member list.
 
@@ -14,7 +14,8 @@ struct RemovalWatch {
     let context: NodeContext
     let reactors: [Reactor]
 
-    private static let interval = Duration.seconds(1)
+    /// Two of these let balancers leave the node before it refuses requests.
+    private static let interval = Duration.seconds(3)
 
     /// Polls until the task is cancelled.
     func run() async {

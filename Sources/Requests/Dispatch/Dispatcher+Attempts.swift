@@ -196,6 +196,9 @@ extension Dispatcher {
         // If the first attempt is too late to follow a MOVED, it has spent its time in queues.
         case .moved: retry(step, of: request, isBusy: isOverdue && !step.wasPostponed)
         case .noLeader, .recalled: retry(step, of: request, isBusy: failure == .recalled)
+        // This node was removed. The request waits until a balancer leaves it: clients retry after
+        // a broken connection, but Django takes an error for a logout.
+        case .unavailable where error == RefusalReason.removedNode.error: retry(step, of: request)
         case .unknown where step.ticket != nil && !isOverdue:
             step.ticket?.wasLost = true
             retry(step, of: request)
