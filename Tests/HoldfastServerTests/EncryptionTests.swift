@@ -52,7 +52,10 @@ struct EncryptionTests {
         loop.advanceTime(by: .seconds(1))
         _ = try? channel.finish(acceptAlreadyClosed: true)
         let error = #expect(throws: Encryption.Failure.self) { try completion.futureResult.wait() }
-        #expect(error?.description.hasPrefix("the handshake timed out after 1000 ms") == true)
+        #expect(
+            error?.description == "the handshake timed out after 1000 ms: the other side may be "
+                + "frozen or overloaded"
+        )
     }
 
     @Test("a missing file of authorities is reported as unreadable")
