@@ -94,8 +94,9 @@ import Testing
             let first = await connection.request(ByteBuffer(string: "PING\r\n"), deadline: deadline)
             // The node is in back-off: the next call fails the same way without a connection.
             let next = node.connection(now: .distantPast)
-            // The refusal may close the connection before the first request is queued.
-            #expect(["WRONGPASS", "the connection is closed"].contains { "\(first)".contains($0) })
+            let late = await connection.request(ByteBuffer(string: "PING\r\n"), deadline: deadline)
+            #expect("\(first)".contains("WRONGPASS"))
+            #expect("\(late)".contains("WRONGPASS"))
             #expect("\(next)".contains("WRONGPASS"))
             await node.shutDown()
             #expect(nodes[0].requests.isEmpty)

@@ -28,6 +28,7 @@ final class ConnectionCore: ChannelInboundHandler {
     private var isFlushScheduled = false
     /// Whether to close the connection as soon as no request is pending.
     private var isRetiring = false
+    private var closeReason: String?
     /// All sockets opened so far, one per address tried: a host name can resolve to several.
     private var sockets: [any Channel] = []
 
@@ -69,8 +70,7 @@ final class ConnectionCore: ChannelInboundHandler {
             )
         )
         if let refusedCaller {
-            let reason = machine.phase == .closed ? "the connection is closed" : "the queue is full"
-            return refusedCaller.complete(.failure(.notSent(reason)))
+            return refusedCaller.complete(.failure(.notSent(closeReason ?? "the queue is full")))
         }
         if let context, machine.restartHandshakeIfIdle(now: .now()) {
             write(helloCommand, context)
@@ -108,6 +108,7 @@ final class ConnectionCore: ChannelInboundHandler {
         guard machine.phase != .closed else { return }
         if machine.phase != .ready { onEvent(.failed(refusal: refusal)) }
         let unanswered = machine.close()
+        closeReason = reason
         timer?.cancel()
         timer = nil
         for socket in sockets { socket.close(promise: nil) }
