@@ -1,15 +1,18 @@
 // What a client can make a node hold before it has logged in.
 
 import ClusterConfig
-import Commands
 import HoldfastWire
 import NIOCore
 import NIOEmbedded
 import RaftCore
 import Routing
+import Sealing
 import StateMachine
+import TestKit
 import Testing
+import Transport
 
+@testable import Commands
 @testable import HoldfastServer
 @testable import Requests
 
@@ -141,6 +144,31 @@ struct BeforeLoginTests {
             bench.receive(command + "\r\n")
             #expect(try bench.written().hasPrefix("-NOAUTH"), "\(command)")
         }
+    }
+
+    @Test(
+        "a node without users hides its report and its clients, unless its cluster is open",
+        arguments: [LoginRule.unknown, .removed, .notNeeded]
+    )
+    func joiner(rule: LoginRule) throws {
+        let encryption = try Encryption(
+            of: bench.node.localNode,
+            in: bench.node.configuration,
+            atRest: KeyRing(active: .now),
+            bench.words.logger
+        )
+        let bench = try TestNode(first: .join, encryption: encryption)
+        #expect(bench.node.notMemberReason?.contains("members add") == true)
+        bench.reactor.view.loginRule = rule
+        let other = ClientConnection(bench.channel, .cluster, bench.reactor)
+        bench.reactor.connections[2] = other
+        let search = ClientSearch(ClientFilter(), from: bench.connection, closes: false)
+        #expect(search.visit([1, 2], of: bench.reactor).count == (rule == .notNeeded ? 2 : 1))
+        guard rule != .notNeeded else { return }
+        bench.receive("INFO\r\n")
+        #expect(try bench.written().contains("cluster_id"))
+        bench.receive("HOLDFAST REPORT\r\n")
+        #expect(try bench.written().hasPrefix("-NOAUTH"))
     }
 
     @Test("a node that has left only group 0 lets no stranger write to its other groups")

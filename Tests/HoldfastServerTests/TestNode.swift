@@ -35,7 +35,8 @@ final class TestNode {
         peers: [Int] = [],
         loops: [any EventLoop] = [],
         first: FirstStart = .bootstrap,
-        isBootstrapping: Bool = false
+        isBootstrapping: Bool = false,
+        encryption: Encryption = .none
     ) throws {
         let configuration = try Self.configuration(peers: peers)
         directory = NSTemporaryDirectory() + "holdfast-bench-\(UUID().uuidString)"
@@ -55,7 +56,7 @@ final class TestNode {
             on: all,
             configuration,
             localNode,
-            .none,
+            encryption,
             space,
             logger
         )

@@ -15,6 +15,8 @@ struct ClientSearch: Sendable {
     /// The only application, and the only user, that the sender may reach.
     private let application: ApplicationID?
     private let user: [UInt8]?
+    /// The sender reaches only itself: the node cannot tell whether it would have to log in.
+    private let isStranger: Bool
     private let closes: Bool
     private let reactors: [Reactor]
 
@@ -27,6 +29,7 @@ struct ClientSearch: Sendable {
         (sender, reactors) = (connection.number, connection.reactor.reactors)
         application = client.isConfined ? client.application : nil
         user = closes && !client.has(.admin) ? client.shownUser : nil
+        isStranger = client.isBeforeLogin && !client.origin.isLocal
     }
 
     /// Returns the line of each connection. It blocks, so no event loop may call it.
@@ -43,10 +46,11 @@ struct ClientSearch: Sendable {
         return lines.sorted { $0.number < $1.number }.map(\.text)
     }
 
-    private func visit(_ ids: ArraySlice<UInt64>, of reactor: Reactor) -> [(Int64, String)] {
+    func visit(_ ids: ArraySlice<UInt64>, of reactor: Reactor) -> [(Int64, String)] {
         let now = MonotonicClock.now()
         return ids.compactMap { id in
             guard let connection = reactor.connections[id], connection.isOpen,
+                !isStranger || connection.number == sender,
                 mayReach(connection.state), matches(connection, at: now)
             else { return nil }
             let line = connection.line(at: now)

@@ -53,7 +53,6 @@ extension NodeContext {
     private var serviceState: String {
         if let reason = notMemberReason { return reason }
         let groups = board.directory.entries
-        if members.byID.isEmpty { return "waits for 'holdfast members add' or 'replace'" }
         let leaderless = groups.count { $0.leader == nil }
         guard leaderless > 0 else { return "serving as \(localNode.name)" }
         return "no leader in \(leaderless) of \(groups.count) groups"
@@ -63,7 +62,8 @@ extension NodeContext {
     var notMemberReason: String? {
         if users.rule == .removed { return "this node was removed from the cluster" }
         let awaited = awaitedNodes
-        return awaited.isEmpty ? nil : "the new cluster waits for \(awaited.names)"
+        guard awaited.isEmpty else { return "the new cluster waits for \(awaited.names)" }
+        return members.byID.isEmpty ? "waits for 'holdfast members add' or 'replace'" : nil
     }
 
     /// The nodes that have not agreed yet that the cluster is new.

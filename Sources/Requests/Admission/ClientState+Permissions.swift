@@ -90,8 +90,17 @@ extension ClientState {
         case .needed: return authorizeByRole(request)
         case .removed: return authorizeOnRemovedNode(request)
         case .unknown where request.needsUsers: return .usersUnknown
-        case .unknown: return host.hasUsers ? authorizeByRole(request) : nil
+        case .unknown:
+            return host.hasUsers ? authorizeByRole(request) : authorizeWithoutUsers(request)
         }
+    }
+
+    /// Checks a request to a node that has no users, although its cluster may. No password can be
+    /// checked, and `members add --user` must read a joining node's INFO.
+    private func authorizeWithoutUsers(_ request: ClientRequest) -> RefusalReason? {
+        guard case .local(.report) = request.operation, host.hasClusterKeys, !origin.isLocal
+        else { return nil }
+        return authorizeByRole(request)
     }
 
     /// Whether the client has not logged in, and the node may require it.
@@ -161,7 +170,7 @@ extension ClientState {
             // A node that has left only group 0 would serve the request without a login.
             return node.isPlaced && host.hasUsers ? .removedNode : nil
         case .local where request.usesData: return .removedNode
-        case .local where !host.hasUsers: return nil
+        case .local where !host.hasUsers: return authorizeWithoutUsers(request)
         case .local where !isForOperators: return authorizeByRole(request)
         case .keyed, .local, .multiGroup, nil:
             return isAnonymous && isForOperators ? .loginRequired : .removedNode
