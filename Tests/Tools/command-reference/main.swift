@@ -52,8 +52,9 @@ print(
     These are all commands; any other is refused as unknown. `[ ]` is optional, `< >` groups, `|`
     separates alternatives, and `...` repeats. `COMMAND DOCS` and `SESSION HELP` show the same.
 
-    If the cluster has [users](../operations/users.md), the commands on keys and sessions need the
-    role `app`, and the others any role, unless one is named. An `operator` may send all of them.
+    If the cluster has [users](../operations/users.md), the commands on keys, sessions and channels,
+    transactions, scripts and `CLIENT KILL` need the role `app`, and the others any role, unless one
+    is named. An `operator` may send all of them. With applications, `SCRIPT FLUSH` needs one.
     Nodes use `SLOT` to send each other the part of a command that is for one group.
 
     ## Differences from Redis
