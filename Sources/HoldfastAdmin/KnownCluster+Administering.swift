@@ -27,7 +27,10 @@ extension KnownCluster {
         var problems: [String] = []
         for node in nodes {
             do {
-                try await identify(node)
+                guard try await !identify(node).hasLeft else {
+                    problems.append("\(node.name): was removed from the cluster")
+                    continue
+                }
             } catch {
                 problems.append("\(node.name): \(error)")
                 continue

@@ -60,8 +60,11 @@ struct ReportCommand: AsyncParsableCommand {
             reportError("\(error)")
             throw ExitCode(74)
         }
-        let answered = status.nodes.count { $0.problem == nil }
-        printOutput("wrote \(path); \(answered) of \(status.nodes.count) nodes answered")
+        let answered = nodes.count { _, part in
+            guard case .object(let members) = part else { return false }
+            return !members.contains { $0.key == "problem" }
+        }
+        printOutput("wrote \(path); \(answered) of \(nodes.count) nodes answered")
     }
 
     private static func part(of node: NodeConfiguration, in cluster: KnownCluster) async -> JSON {
