@@ -1,5 +1,7 @@
 // When a node reports its own removal.
 
+import NIOCore
+import NIOEmbedded
 import RaftCore
 import Replica
 import TestKit
@@ -33,7 +35,7 @@ struct RemovalTests {
         #expect(bench.words.all(with: report).isEmpty)
     }
 
-    @Test("a removal is reported when it is applied, once")
+    @Test("a removal is reported when it is applied, once; refusals begin later")
     func applied() throws {
         // Its groups have no members, so the applied membership does not contain this node.
         let bench = try TestNode(first: .join)
@@ -45,6 +47,11 @@ struct RemovalTests {
         for _ in 0..<3 { bench.reactor.checkRemoval(from: group) }
         #expect(group.memberState == .removed)
         #expect(bench.words.all(with: report).count == 1)
+        // The manual's haproxy leaves a node 3.5 s after it was last ready.
+        bench.loop.advanceTime(by: .seconds(5))
+        #expect(!bench.node.users.isNodeRemoved(isPlaced: true))
+        bench.loop.advanceTime(by: .seconds(1))
+        #expect(bench.node.users.isNodeRemoved(isPlaced: true))
     }
 
     @Test("a removal that other nodes reported is logged once, and again after a return")

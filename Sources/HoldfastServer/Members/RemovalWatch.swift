@@ -14,8 +14,11 @@ struct RemovalWatch {
     let context: NodeContext
     let reactors: [Reactor]
 
-    /// Two of these let balancers leave the node before it refuses requests.
-    private static let interval = Duration.seconds(3)
+    /// Lets balancers leave a removed node before it refuses requests, which Django takes for a
+    /// logout. Meanwhile the members refuse what it forwards.
+    static let grace = Duration.seconds(6)
+    /// A removal is reported two of these after a poll has found no leader.
+    private static let interval = grace / 2
 
     /// Polls until the task is cancelled.
     func run() async {

@@ -147,19 +147,24 @@ extension Reactor {
         let applied = group.replica.raft.membership(at: group.replica.applied)
         // A placed group that has moved away is dropped instead.
         let hasMoved = applied.isPlaced && group.id.rawValue > 0
-        if applied[node.id] == nil, !hasMoved { reportRemoval(from: group) }
+        if applied[node.id] == nil, !hasMoved {
+            reportRemoval(from: group, refusingAfter: RemovalWatch.grace)
+        }
     }
 
     /// Marks this node as removed from the group, and logs that once.
-    func reportRemoval(from group: LocalGroup) {
+    func reportRemoval(from group: LocalGroup, refusingAfter delay: Duration = .zero) {
         guard group.memberState != .removed else { return }
         group.memberState = .removed
-        node.users.recordMembership(in: group.id, isRemoved: true)
-        // Removal from the last group changes the login rule, which the reactor of group 0
-        // publishes with the users.
-        let first = reactors[0]
-        first.loop.execute {
-            if let group = first.groups[0] { first.publishUsers(of: group) }
+        loop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) { [self] in
+            guard group.memberState == .removed else { return }
+            node.users.recordMembership(in: group.id, isRemoved: true)
+            // Removal from the last group changes the login rule, which the reactor of group 0
+            // publishes with the users.
+            let first = reactors[0]
+            first.loop.execute {
+                if let group = first.groups[0] { first.publishUsers(of: group) }
+            }
         }
         node.logger.notice(
             """
