@@ -2,6 +2,7 @@
 
 import ClusterConfig
 import HoldfastWire
+import Keyspace
 import NIOCore
 import NIOEmbedded
 import RaftCore
@@ -164,9 +165,29 @@ struct BeforeLoginTests {
         bench.reactor.connections[2] = other
         let search = ClientSearch(ClientFilter(), from: bench.connection, closes: false)
         #expect(search.visit([1, 2], of: bench.reactor).count == (rule == .notNeeded ? 2 : 1))
+        let address = "192.0.2.7"
+        bench.node.recordDenial(.loginRefused, from: address)
+        // INFO has the addresses of the last complete minute.
+        _ = bench.node.denials.report(at: MonotonicClock.now().advanced(by: 60_000_000_000))
+        bench.node.slowLog.add(
+            SlowRequest(
+                answeredAt: .zero,
+                durationMicroseconds: 1,
+                command: "get",
+                requestBytes: 1,
+                clientAddress: address,
+                clientName: [],
+                user: [],
+                application: other.state.application
+            )
+        )
+        for command in ["INFO", "SLOWLOG GET"] {
+            bench.receive(command + "\r\n")
+            let reply = try bench.written()
+            #expect(reply.contains("cluster_id") == (command == "INFO"))
+            #expect(reply.contains(address) == (rule == .notNeeded), "\(command)")
+        }
         guard rule != .notNeeded else { return }
-        bench.receive("INFO\r\n")
-        #expect(try bench.written().contains("cluster_id"))
         bench.receive("HOLDFAST REPORT\r\n")
         #expect(try bench.written().hasPrefix("-NOAUTH"))
     }

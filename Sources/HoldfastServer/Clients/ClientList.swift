@@ -15,7 +15,7 @@ struct ClientSearch: Sendable {
     /// The only application, and the only user, that the sender may reach.
     private let application: ApplicationID?
     private let user: [UInt8]?
-    /// The sender reaches only itself: the node cannot tell whether it would have to log in.
+    /// A stranger reaches only itself.
     private let isStranger: Bool
     private let closes: Bool
     private let reactors: [Reactor]
@@ -29,7 +29,7 @@ struct ClientSearch: Sendable {
         (sender, reactors) = (connection.number, connection.reactor.reactors)
         application = client.isConfined ? client.application : nil
         user = closes && !client.has(.admin) ? client.shownUser : nil
-        isStranger = client.isBeforeLogin && !client.origin.isLocal
+        isStranger = client.isStranger
     }
 
     /// Returns the line of each connection. It blocks, so no event loop may call it.

@@ -26,6 +26,7 @@ struct NodeInfo {
     /// The client's application, if it may learn nothing about the others.
     private let confinement: ApplicationScope?
     private let isMonitor: Bool
+    private let isStranger: Bool
     /// Created only if a section needs it: monitors ask often, usually for few sections.
     private lazy var report = node.report()
 
@@ -34,6 +35,7 @@ struct NodeInfo {
         port = client.origin.port
         confinement = client.isConfined ? client.reader.application : nil
         isMonitor = client.has(.monitor)
+        isStranger = client.isStranger
     }
 
     /// Returns the requested sections; the default ones if none is named.
@@ -103,7 +105,7 @@ struct NodeInfo {
                 let count = led.reduce(0) { $0 + $1.usage.databases[Int(number)].count }
                 return count == 0 ? nil : "db\(number):keys=\(count),expires=0,avg_ttl=0"
             }
-        case "Holdfast" where confinement != nil:
+        case "Holdfast" where confinement != nil || isStranger:
             var shared = report.withoutClientAddresses
             shared.usedShares = [:]
             return shared.holdfastLines

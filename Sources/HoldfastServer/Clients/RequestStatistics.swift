@@ -124,7 +124,7 @@ final class RequestStatistics {
     func reply(to command: SlowLogCommand, of client: ClientState) -> RESPValue {
         let log = node.slowLog
         let shown = log.requests.filter {
-            !client.isConfined || $0.application == client.application
+            !client.isStranger && (!client.isConfined || $0.application == client.application)
         }
         switch command {
         case .count: return .number(shown.count)

@@ -98,7 +98,7 @@ extension ClientState {
     /// Checks a request to a node that has no users, although its cluster may. No password can be
     /// checked, and `members add --user` must read a joining node's INFO.
     private func authorizeWithoutUsers(_ request: ClientRequest) -> RefusalReason? {
-        guard case .local(.report) = request.operation, host.hasClusterKeys, !origin.isLocal
+        guard case .local(.report) = request.operation, host.hasClusterKeys, isStranger
         else { return nil }
         return authorizeByRole(request)
     }
@@ -112,6 +112,9 @@ extension ClientState {
         case .needed, .removed, .unknown: return true
         }
     }
+
+    /// Whether the client may learn nothing about other clients, even if its request is admitted.
+    package var isStranger: Bool { isBeforeLogin && !origin.isLocal }
 
     /// Returns the error for an unread request of a client that has not logged in.
     package func refuseBeforeLogin() -> RefusalReason {
