@@ -175,7 +175,7 @@ struct PriceTests {
         #expect(cost.fits(Sandbox.budget + guards), "\(cost)")
     }
 
-    /// Checks a command that is not on keys. Those that a node answers need scripts/overload.
+    /// Checks a command that is not on keys. Those that a node answers need scripts/prove overload.
     private func other(_ frame: RequestFrame, _ spec: CommandSpec, in group: Group) throws {
         let price = spec.row.tariff.price(of: frame)
         #expect(price.steps <= RequestTariff.stepsMax, "the request is beyond a limit")

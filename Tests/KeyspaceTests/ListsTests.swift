@@ -1,4 +1,4 @@
-// Tests what scripts/compare cannot: the limits of lists, and their stored form.
+// Tests what scripts/prove compare cannot: the limits of lists, and their stored form.
 
 import TestKit
 import Testing

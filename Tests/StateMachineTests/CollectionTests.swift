@@ -1,4 +1,4 @@
-// Tests hashes, sets and databases through expiry, flushes and snapshots. `scripts/compare`
+// Tests hashes, sets and databases through expiry, flushes and snapshots. `scripts/prove compare`
 // compares the replies of all commands with those of Redis.
 
 import Bytes

@@ -1,5 +1,5 @@
 // The surroundings of `TokenKeeper`: a storage, and a model of the gateway and of a backend.
-// scripts/phones runs the keeper against real ones.
+// scripts/prove phones runs the keeper against real ones.
 
 import Foundation
 

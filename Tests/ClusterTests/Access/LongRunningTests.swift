@@ -7,6 +7,7 @@ import Foundation
 import HoldfastClient
 import Logging
 import Sealing
+import TestKit
 import Testing
 import Transport
 
@@ -56,8 +57,7 @@ private final class Site {
     private let followers = (audit: NodeProcess(), list: NodeProcess())
     private let started = ContinuousClock.now
 
-    private static let nginxExample = URL(fileURLWithPath: #filePath)
-        .appendingPathComponent("../../../docs/examples/gateway/nginx.conf").standardized
+    private static let nginxExample = URL.checkout("docs/examples/gateway/nginx.conf")
 
     init(_ cluster: TestCluster) throws {
         self.cluster = cluster

@@ -1,4 +1,4 @@
-// Tests what databases, scripts, subscribers and imports need of several nodes. `scripts/compare`
+// Tests what databases, scripts, subscribers and imports need of several nodes. `scripts/prove compare`
 // has the replies of the commands.
 
 import Foundation

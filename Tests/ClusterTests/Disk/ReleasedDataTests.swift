@@ -7,6 +7,7 @@ import ClusterStatus
 import Foundation
 import HoldfastClient
 import HoldfastWire
+import TestKit
 import Testing
 import Transport
 
@@ -105,8 +106,7 @@ struct ReleasedDataTests {
         let environment: [String: String]
 
         init(_ commit: String, in parent: String) throws {
-            let archive = URL(fileURLWithPath: #filePath)
-                .appendingPathComponent("../Released/\(commit).tar.gz").standardized.path
+            let archive = URL.checkout("Tests/ClusterTests/Released/\(commit).tar.gz").path
             let tar = try Process.run(
                 URL(fileURLWithPath: "/bin/tar"),
                 arguments: ["xzf", archive, "-C", parent]

@@ -2,6 +2,7 @@
 
 import Foundation
 import HoldfastClient
+import TestKit
 import Testing
 
 @Suite("The dashboard", .serialized)
@@ -142,14 +143,14 @@ struct DashboardTests {
     @Test("has short pages, draws no redirect as an error, and ends sessions in one application")
     func pages() async throws {
         try await TestCluster.with { cluster in
-            let script = URL(fileURLWithPath: #filePath + "/../../../scripts/try_dashboard.py")
+            let script = URL.checkout("Tests/EndToEnd/dashboard/main.py")
             let ports = try [
                 cluster.httpPort(of: "n2"), cluster.port(of: "n2"), cluster.clusterPort(of: "n2"),
             ]
             let result = try cluster.holdfast(
-                ["--kill-after=5", "240", "python3", script.standardized.path]
-                    + ports.map { "\($0)" },
-                program: "/usr/bin/timeout"
+                ["--kill-after=5", "240", "python3", script.path] + ports.map { "\($0)" },
+                program: "/usr/bin/timeout",
+                environment: ["PYTHONPATH": URL.checkout("scripts").path]
             )
             #expect(result.code == 0, "\(result.text)")
         }

@@ -2,13 +2,12 @@
 
 import ClusterStatus
 import Foundation
+import TestKit
 import Testing
 
 @Suite("Alert rules and dashboards", .serialized)
 struct MonitoringTests {
-    private static let directory = URL(fileURLWithPath: #filePath)
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        .appendingPathComponent("docs/monitoring")
+    private static let directory = URL.checkout("docs/monitoring")
 
     /// Returns the names of our metrics in a text.
     private static func names(in text: String) -> Set<String> {

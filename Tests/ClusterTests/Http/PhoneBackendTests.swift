@@ -4,6 +4,7 @@
 import ClusterConfig
 import Foundation
 import HoldfastClient
+import TestKit
 import Testing
 
 @Suite("A backend for phones")
@@ -80,9 +81,7 @@ struct PhoneBackendTests {
             try await lateValidations(cluster)
             // They use ports of a node that is never started.
             let spare = try #require(cluster.grown.nodes.last)
-            let script = URL(
-                fileURLWithPath: #filePath + "/../../../docs/examples/Phones/backend.py"
-            ).standardized.path
+            let script = URL.checkout("docs/examples/Phones/backend.py").path
             let backends = [
                 (NodeProcess(), Int(spare.clusterPort), "/usr/bin/env", ["python3", script]),
                 (NodeProcess(), Int(spare.peerPort), "phones-example", []),

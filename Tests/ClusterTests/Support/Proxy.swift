@@ -1,12 +1,10 @@
 // Runs a real reverse proxy with its example configuration in front of a cluster.
 
 import Foundation
+import TestKit
 import Testing
 
 struct Proxy {
-    private static let root = URL(fileURLWithPath: #filePath)
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-
     /// The path of Traefik, which Debian lacks; `nil` if `scripts/test` has not found it.
     static let traefik = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
         .map { "\($0)/traefik" }.first(where: FileManager.default.isExecutableFile)
@@ -132,7 +130,7 @@ struct Proxy {
     /// Starts haproxy in front of the standalone ports.
     static func haproxy(_ cluster: TestCluster) throws -> Proxy {
         let proxy = try Proxy("haproxy", cluster)
-        let url = root.appendingPathComponent("docs/examples/failover/haproxy.cfg")
+        let url = URL.checkout("docs/examples/failover/haproxy.cfg")
         var text = try String(contentsOf: url, encoding: .utf8).replacing(
             ":6379",
             with: ":\(proxy.port)"
@@ -155,7 +153,7 @@ struct Proxy {
     private func example(_ file: String, _ cluster: TestCluster, _ application: Proxy) throws
         -> String
     {
-        let url = Self.root.appendingPathComponent("docs/examples/gateway/" + file)
+        let url = URL.checkout("docs/examples/gateway/" + file)
         var text = try String(contentsOf: url, encoding: .utf8)
         for (number, node) in cluster.names.enumerated() {
             text = text.replacing(":740\(number + 1)", with: ":\(try cluster.httpPort(of: node))")

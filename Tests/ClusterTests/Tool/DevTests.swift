@@ -1,6 +1,7 @@
 // `holdfast dev`, as a developer and an application's CI use it.
 
 import Foundation
+import TestKit
 import Testing
 
 @Suite("holdfast dev", .serialized)
@@ -114,7 +115,7 @@ final class DevTests {
 
     @Test("both programs print the version of the changelog's newest section")
     func version() throws {
-        let path = URL(fileURLWithPath: #filePath + "/../../../CHANGELOG.md").standardized
+        let path = URL.checkout("CHANGELOG.md")
         let lines = try String(contentsOf: path, encoding: .utf8).split(separator: "\n")
         let newest = try #require(lines.first { $0.hasPrefix("## ") && $0 != "## Unreleased" })
         for program in ["holdfast", "holdfastd"] {

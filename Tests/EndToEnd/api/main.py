@@ -1,4 +1,4 @@
-"""The parts of scripts/prove-api, which has the help."""
+"""The parts of scripts/prove api, which has the help."""
 import base64
 import contextlib
 import http.client
@@ -12,11 +12,10 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-sys.path.insert(1, str(pathlib.Path(__file__).parent / "bench.d"))
+from harness import ROOT, Failed, expect, say
+from resp import Connection
 
-from harness import ROOT, Failed, expect, say  # noqa: E402
-from resp import Connection  # noqa: E402
-
+sys.path.insert(1, str(ROOT / "scripts/bench.d"))
 servers = importlib.import_module("servers")
 
 URL = "http://127.0.0.1:7401"
@@ -142,7 +141,7 @@ PARTS: list[Callable[[Any, pathlib.Path], str]] = [year, schemathesis, client, o
 
 def main(binaries: str, folder: str, *names: str) -> int:
     if unknown := set(names) - {part.__name__ for part in PARTS}:
-        say(f"error: no such part: {', '.join(unknown)}; see scripts/prove-api --help")
+        say(f"error: no such part: {', '.join(unknown)}; see scripts/prove api --help")
         return 64
     work = pathlib.Path(folder)
     configuration = (ROOT / "cluster-configs/three-node.yaml").read_text()

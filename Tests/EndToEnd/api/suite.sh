@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/prove-api [year] [schemathesis] [client] [oauth]
+# scripts/prove api [year] [schemathesis] [client] [oauth]
 #
 # Uses the HTTP API of the three nodes of cluster-configs/three-node.yaml from outside, with users. Without
 # arguments it runs all parts, which takes some minutes. The ports of that configuration must be free.

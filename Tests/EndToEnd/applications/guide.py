@@ -1,1 +1,1 @@
-../middlewares.d/guide.py
+../middlewares/guide.py

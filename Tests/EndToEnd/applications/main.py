@@ -1,4 +1,4 @@
-"""Runs scripts/applications. Its argument is the directory with the holdfastd of the earlier release."""
+"""Runs scripts/prove applications. Its argument is the directory with the holdfastd of the earlier release."""
 import contextlib
 import os
 import pathlib
@@ -38,7 +38,7 @@ class Backends:
         login = {"HOLDFAST_USER": self.user, "HOLDFAST_PASSWORD_FILE": str(secret), "PORT": str(8080 + self.database)}
         with (
             running(self.folder, 8000 + self.database, "gunicorn", "--bind", self.web.removeprefix("http://"),
-                    "--pythonpath", ROOT / "scripts/middlewares.d/apps", "django_app:application"),
+                    "--pythonpath", ROOT / "Tests/EndToEnd/middlewares/apps", "django_app:application"),
             running(self.folder, 8080 + self.database, "python3", ROOT / "docs/examples/Phones/backend.py",
                     env=os.environ | login),
         ):

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/applications
+# scripts/prove applications
 #
 # Runs Django and the phones example on one cluster, twice, as two applications with equal subjects and key names. The
 # cluster begins with release 0.2.0, and is upgraded node by node. Then nodes are killed, one application fills its share of
@@ -23,4 +23,4 @@ need_current_binaries
 released=$(HOLDFAST_RELEASE=e0f48ce released_programs)
 BIN=$(realpath "$BIN")
 export HOLDFAST_BIN=$BIN PATH=$tools/bin:$PATH PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1
-exec unshare --net --mount sh "$ROOT/scripts/applications.d/apart" "$released"
+exec unshare --net --mount sh "$ROOT/Tests/EndToEnd/applications/apart" "$released"

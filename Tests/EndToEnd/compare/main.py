@@ -1,4 +1,4 @@
-"""The program behind scripts/compare. Arguments: the directory of the binaries, the seed, the number of commands, and a
+"""The program behind scripts/prove compare. Arguments: the directory of the binaries, the seed, the number of commands, and a
 non-empty text to continue after a difference."""
 import collections
 import contextlib
@@ -28,7 +28,7 @@ def compare(seed: str, tag: bytes, count: int, required: set[bytes], keep_going:
     number = 0
     while (sent.total() < count or required - set(sent)) and (keep_going or not kinds):
         if sent.total() > count + 20_000:
-            raise Failed(f"never sent: {b' '.join(sorted(required - set(sent))).decode()}; add them to compare.d/commands.py")
+            raise Failed(f"never sent: {b' '.join(sorted(required - set(sent))).decode()}; add them to Tests/EndToEnd/compare/commands.py")
         number += 1
         with contextlib.ExitStack() as stack:
             current = Round(Generator(f"{seed}/{number}", tag), sent, stack)
@@ -65,7 +65,7 @@ def compare_scripts(seed: str, count: int, keep_going: bool) -> int:
     print(f"scripts: {count * lua.PROBES} probes, {results} without an error, {different} differences, "
           f"{time.monotonic() - started:.0f} s")
     if count >= 10 and results < count * lua.PROBES // 2:
-        raise Failed("most probes end in an error, so they compare too little; see compare.d/lua.py")
+        raise Failed("most probes end in an error, so they compare too little; see Tests/EndToEnd/compare/lua.py")
     return different
 
 
@@ -95,7 +95,7 @@ def main(binaries: pathlib.Path, seed: str, count: int, keep_going: bool) -> int
         print(f"error: {problem}", file=sys.stderr)
         failures += 1
     if failures:
-        print(f"repeat with: scripts/compare --seed {seed} --commands {count}; logs: {work}", file=sys.stderr)
+        print(f"repeat with: scripts/prove compare --seed {seed} --commands {count}; logs: {work}", file=sys.stderr)
     else:
         shutil.rmtree(work)
     return 1 if failures else 0

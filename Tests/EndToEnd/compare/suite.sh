@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# scripts/compare [--seed N] [--commands N] [--keep-going]
+# scripts/prove compare [--seed N] [--commands N] [--keep-going]
 #
 # Sends the same random commands to a redis-server 7.0 and to the standalone ports of three nodes, and compares every
 # reply, error text, message and key event. It runs twice: with database 0 together, and with database 0 spread and one
-# hash tag. compare.d/differences.py lists what may differ, and commands.py what is left out. It also compares the
-# results of random Lua scripts (compare.d/lua.py), one script for each ten commands.
+# hash tag. Tests/EndToEnd/compare/differences.py lists what may differ, and commands.py what is left out. It also compares the
+# results of random Lua scripts (Tests/EndToEnd/compare/lua.py), one script for each ten commands.
 #
 #   --seed N      repeats a run (default: 1)
 #   --commands N  the least number of commands (default: 4000); a quarter of them go to the spread database. The run
@@ -19,7 +19,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 wrong() {
-    say "error: $*; see scripts/compare --help"
+    say "error: $*; see scripts/prove compare --help"
     exit 64
 }
 
@@ -39,4 +39,4 @@ done
 
 need python3 redis-server
 need_current_binaries
-PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1 exec python3 "$ROOT/scripts/compare.d/main.py" "$BIN" "$seed" "$commands" "$keep_going"
+PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1 exec python3 "$ROOT/Tests/EndToEnd/compare/main.py" "$BIN" "$seed" "$commands" "$keep_going"

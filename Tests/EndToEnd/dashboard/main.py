@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Uses the dashboard in Chromium as an operator does. DashboardTests runs it.
 
-    scripts/try_dashboard.py HTTP_PORT STANDALONE_PORT CLUSTER_PORT
+    main.py HTTP_PORT STANDALONE_PORT CLUSTER_PORT
 
 The ports are those of one node of a new cluster on this machine, with several nodes and no users.
 Exit code 1, with the page's text, if a step fails.

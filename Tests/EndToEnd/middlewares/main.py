@@ -1,4 +1,4 @@
-"""The steps and the report of scripts/middlewares, which has the help."""
+"""The steps and the report of scripts/prove middlewares, which has the help."""
 import argparse
 import contextlib
 import copy
@@ -255,7 +255,7 @@ def main() -> int:
         signal.signal(number, lambda *_: sys.exit(1))
     run = Run(options, pathlib.Path(tempfile.mkdtemp(prefix="run-", dir=options.tools)))
     if not run.results and not options.skip:
-        say("error: none of these middlewares takes part in these phases; see scripts/middlewares --help")
+        say("error: none of these middlewares takes part in these phases; see scripts/prove middlewares --help")
         run.work.rmdir()
         return 64
     run.work.chmod(0o755)  # Gitea may run as another user.

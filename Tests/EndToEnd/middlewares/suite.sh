@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/middlewares [short | NAME...] [PHASE...] [--install] [--json]
+# scripts/prove middlewares [short | NAME...] [PHASE...] [--install] [--json]
 #
 # Runs real session middlewares with the settings and rules in docs/guides/middlewares.md, and checks that page's tables.
 # Each logs in, updates, locks if it has locks, logs out and logs in again: on a redis-server, and on three nodes.
@@ -50,7 +50,7 @@ for argument in "$@"; do
         replay | race | crashes | spread) phases+=("$argument") ;;
         *)
             printf '%s\n' "${real[@]}" "${replayed[@]}" | grep -xF -- "$argument" >/dev/null \
-                || { say "error: unknown argument '$argument'; see scripts/middlewares --help"; exit 64; }
+                || { say "error: unknown argument '$argument'; see scripts/prove middlewares --help"; exit 64; }
             names+=("$argument")
             ;;
     esac
@@ -108,4 +108,4 @@ done
 need_current_binaries
 export PYTHONPATH=$ROOT/scripts${PYTHONPATH:+:$PYTHONPATH}
 # The cache holds the bytecode of the libraries too, and keeps that of the applications out of the checkout.
-PYTHONPYCACHEPREFIX=$tools/cache exec python3 "$ROOT/scripts/middlewares.d/main.py" "$BIN" "$tools" "${names[@]}" "${options[@]}"
+PYTHONPYCACHEPREFIX=$tools/cache exec python3 "$ROOT/Tests/EndToEnd/middlewares/main.py" "$BIN" "$tools" "${names[@]}" "${options[@]}"

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from resp import encode
 
-FILE = pathlib.Path(__file__).resolve().parents[2] / "Tests/CommandsTests/expensive.txt"
+FILE = pathlib.Path(__file__).resolve().parents[3] / "Tests/CommandsTests/expensive.txt"
 TRANSACTION_COMMANDS, TRANSACTION_BYTES = 16384, 5 << 20
 # Runs the command in ARGV again and again, each time with the next number. Short of the time limit it returns.
 LOOP = b"""

@@ -1,4 +1,4 @@
-"""The phases of scripts/overload."""
+"""The phases of scripts/prove overload."""
 import argparse
 import concurrent.futures
 import contextlib
@@ -159,7 +159,7 @@ def send_random(seed: str, seconds: int, secrets: dict[bytes, bytes]) -> int:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/overload")
+    parser = argparse.ArgumentParser(prog="scripts/prove overload")
     parser.add_argument("binaries", type=pathlib.Path)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seconds", type=int, default=60)

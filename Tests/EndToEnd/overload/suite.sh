@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/overload [--seed N] [--seconds N] [--only TEXT]
+# scripts/prove overload [--seed N] [--seconds N] [--only TEXT]
 #
 # Sends the most expensive requests within the limits to three nodes with `max-memory: 256MiB` and a limited address
 # space: each line of Tests/CommandsTests/expensive.txt alone, in pipelines from three connections, as often as fits in a
@@ -23,4 +23,4 @@ case "${1:-}" in -h | --help) usage "$0"; exit 0 ;; esac
 
 need python3
 need_current_binaries
-PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1 exec python3 "$ROOT/scripts/overload.d/main.py" "$BIN" "$@"
+PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1 exec python3 "$ROOT/Tests/EndToEnd/overload/main.py" "$BIN" "$@"

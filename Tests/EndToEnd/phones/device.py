@@ -1,4 +1,4 @@
-"""A phone of scripts/phones: its keychain, its key, its lossy network and its processes."""
+"""A phone of scripts/prove phones: its keychain, its key, its lossy network and its processes."""
 import base64
 import collections
 import contextlib

@@ -1,4 +1,4 @@
-"""The trials of scripts/phones, whose header describes them."""
+"""The trials of scripts/prove phones, whose header describes them."""
 import argparse
 import contextlib
 import pathlib
@@ -121,14 +121,14 @@ def try_endings(app: App, widget: App, start: Callable[[Device], App]) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/phones")
+    parser = argparse.ArgumentParser(prog="scripts/prove phones")
     parser.add_argument("--refreshes", type=int)
     parser.add_argument("--short", action="store_true")
     options = parser.parse_args()
     with contextlib.ExitStack() as stack:
         work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=".build-phones-", dir=ROOT)))
         # Without the package, as in an app that has copied the file.
-        sources = [EXAMPLES / "TokenKeeper.swift", ROOT / "scripts/phones.d/main.swift"]
+        sources = [EXAMPLES / "TokenKeeper.swift", ROOT / "Tests/EndToEnd/phones/main.swift"]
         with subprocess.Popen(["swiftc", "-swift-version", "6", "-wmo", *sources, "-o", work / "app"]) as compiler:
             nodes, network = start_servers(work, stack)
         assert compiler.returncode == 0, "the phone's program does not compile"

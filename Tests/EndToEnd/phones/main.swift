@@ -1,4 +1,4 @@
-// One process of a phone in scripts/phones: `app URL [PUBLIC-KEY]`.
+// One process of a phone in scripts/prove phones: `app URL [PUBLIC-KEY]`.
 //
 // Its storage and its key are in another process, as on iOS. It sends that process a line on
 // standard output, and reads the reply from standard input. The reply to `done` is the next action.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/phones [--short] [--refreshes N]
+# scripts/prove phones [--short] [--refreshes N]
 #
 # Runs TokenKeeper.swift and backend.py of docs/guides/phones.md against three nodes, for a phone
 # with DPoP and one without. Each has two processes that share a storage. They are stopped and
@@ -20,4 +20,4 @@ need_toolchain
 need python3 python3-cryptography
 need_current_binaries
 export HOLDFAST_BIN=$BIN PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1 no_proxy=127.0.0.1
-exec /usr/bin/python3 "$ROOT/scripts/phones.d/main.py" "$@"
+exec /usr/bin/python3 "$ROOT/Tests/EndToEnd/phones/main.py" "$@"

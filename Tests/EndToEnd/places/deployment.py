@@ -1,1 +1,1 @@
-../tokens.d/deployment.py
+../tokens/deployment.py

@@ -1,4 +1,4 @@
-"""Runs the parts of scripts/places."""
+"""Runs the parts of scripts/prove places."""
 import argparse
 import pathlib
 import shutil
@@ -17,7 +17,7 @@ PARTS = {"networks": try_networks, "labels": try_labels, "caddy": try_caddy, "po
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/places")
+    parser = argparse.ArgumentParser(prog="scripts/prove places")
     parser.add_argument("parts", nargs="*")
     parts = parser.parse_args().parts or PARTS
     if unknown := set(parts) - set(PARTS):

@@ -1,1 +1,1 @@
-../runbooks.d/pages.py
+../runbooks/pages.py

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/places [PART...]
+# scripts/prove places [PART...]
 #
 # Tries places, new devices and erasure on three nodes without encryption, through the files in docs/examples.
 # Without a part it runs all, which takes less than three minutes. It needs root, for networks of its own.
@@ -27,4 +27,4 @@ tools=$BUILD_DIR/places
 need_current_binaries
 BIN=$(realpath "$BIN")
 export HOLDFAST_BIN=$BIN PATH=$tools/bin:$BIN:$PATH PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1
-exec unshare --net --mount sh "$ROOT/scripts/places.d/apart" "$@"
+exec unshare --net --mount sh "$ROOT/Tests/EndToEnd/places/apart" "$@"

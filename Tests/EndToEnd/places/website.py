@@ -1,4 +1,4 @@
-"""The deployment of scripts/tokens with places, and without encryption of its disks."""
+"""The deployment of scripts/prove tokens with places, and without encryption of its disks."""
 import contextlib
 import http.server
 import json

@@ -1,4 +1,4 @@
-"""Runs the selected runbooks, each on a new cluster. Called by scripts/runbooks, which has the help."""
+"""Runs the selected runbooks, each on a new cluster. Called by scripts/prove runbooks, which has the help."""
 import argparse
 import contextlib
 import importlib
@@ -35,7 +35,7 @@ def passes(book: Runbook, count: int, options: argparse.Namespace) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/runbooks")
+    parser = argparse.ArgumentParser(prog="scripts/prove runbooks")
     parser.add_argument("pages", nargs="*", metavar="PAGE")
     parser.add_argument("--nodes", type=int, choices=(3, 6))
     parser.add_argument("--check", action="store_true")

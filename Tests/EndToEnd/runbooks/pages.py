@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 from check_pages import CODE_SPAN, without_code_blocks
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 PAGES = ROOT / "docs/operations"
 Steps = Callable[..., None]
 
@@ -16,7 +16,7 @@ EXCLUDED = {
     "audit": "its commands only read a cluster, and write to the machine's logs",
     "backup-service": "needs machines with systemd: scripts/package --test disaster runs its commands",
     "containers": "needs an image and a container runtime: see scripts/package --test",
-    "erasure": "needs unencrypted disks to search: scripts/places runs its commands",
+    "erasure": "needs unencrypted disks to search: scripts/prove places runs its commands",
     "install": "needs machines with apt and systemd: see scripts/package --test",
     "monitoring#Prometheus": "configures Prometheus, not a cluster",
 }

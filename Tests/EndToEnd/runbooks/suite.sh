@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# scripts/runbooks [PAGE...] [--nodes 3|6]
-# scripts/runbooks --check
+# scripts/prove runbooks [PAGE...] [--nodes 3|6]
+# scripts/prove runbooks --check
 #
 # Follows the pages of docs/operations that change a cluster, with the commands of their own code blocks: on three
 # nodes, and on six with 'replicas'. Then checks what the page promises, and the logins and logouts from before. See
@@ -21,7 +21,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$ROOT/scripts
-MAIN=$ROOT/scripts/runbooks.d/main.py
+MAIN=$ROOT/Tests/EndToEnd/runbooks/main.py
 case "${1:-}" in
     -h | --help) usage "$0"; exit 0 ;;
     --check) exec python3 "$MAIN" --check ;;

@@ -1,4 +1,4 @@
-"""Plays the users of docs/examples/Sockets/server.py; see scripts/sockets."""
+"""Plays the users of docs/examples/Sockets/server.py; see scripts/prove sockets."""
 import argparse
 import asyncio
 import inspect
@@ -137,7 +137,7 @@ def try_sockets(store: Store, count: int, is_short: bool) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/sockets")
+    parser = argparse.ArgumentParser(prog="scripts/prove sockets")
     parser.add_argument("--short", action="store_true")
     parser.add_argument("--sockets", type=int)
     parser.add_argument("--old")

@@ -1,4 +1,4 @@
-"""The cluster of scripts/sockets, and the trials of SESSION ALIVE that need no WebSocket."""
+"""The cluster of scripts/prove sockets, and the trials of SESSION ALIVE that need no WebSocket."""
 import base64
 import contextlib
 import http.client

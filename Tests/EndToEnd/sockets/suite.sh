@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/sockets [--short] [--sockets N] [--old DIRECTORY]
+# scripts/prove sockets [--short] [--sockets N] [--old DIRECTORY]
 #
 # Runs the server of docs/guides/sockets.md on a cluster of four nodes with three replicas and with
 # users. Its sockets (default: 5,000) must survive rotations, refreshes and a killed leader, and
@@ -20,4 +20,4 @@ need python3 python3-websockets
 need_current_binaries
 ulimit -n "$(ulimit -Hn)"
 export HOLDFAST_BIN=$BIN PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1
-exec "${HOLDFAST_PYTHON:-/usr/bin/python3}" "$ROOT/scripts/sockets.d/main.py" "$@"
+exec "${HOLDFAST_PYTHON:-/usr/bin/python3}" "$ROOT/Tests/EndToEnd/sockets/main.py" "$@"

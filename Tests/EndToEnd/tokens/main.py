@@ -1,4 +1,4 @@
-"""Runs the parts of scripts/tokens."""
+"""Runs the parts of scripts/prove tokens."""
 import argparse
 import contextlib
 import http.server
@@ -21,7 +21,7 @@ PARTS = {"routes": try_routes, "libraries": try_libraries, "flood": try_flood, "
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/tokens")
+    parser = argparse.ArgumentParser(prog="scripts/prove tokens")
     parser.add_argument("parts", nargs="*", default=list(PARTS))
     parser.add_argument("--caddy", action="store_true")
     options = parser.parse_args()

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/tokens [PART...] [--caddy]
+# scripts/prove tokens [PART...] [--caddy]
 #
 # Runs unmodified OAuth libraries and Chromium against three nodes, through the files in docs/examples/gateway.
 # Without a part it runs all, which takes about a quarter of an hour. It needs root, for a network of its own.
@@ -28,4 +28,4 @@ tools=$BUILD_DIR/tokens
     || die "could not install the OAuth libraries"
 need_current_binaries
 export HOLDFAST_BIN=$BIN PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1
-exec unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$tools/bin/python" "$ROOT/scripts/tokens.d/main.py" "$@"
+exec unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$tools/bin/python" "$ROOT/Tests/EndToEnd/tokens/main.py" "$@"

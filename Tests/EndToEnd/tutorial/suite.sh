@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/tutorial [PAGE...]
+# scripts/prove tutorial [PAGE...]
 #
 # Runs the 'console' blocks of docs/guides/tutorial.md and of the guides to sessions, or those of the
 # given pages, on 'holdfast dev' with free ports. Compares each reply with the one on the page.
@@ -16,4 +16,4 @@ need_current_binaries
 # The tutorial is last, because it kills a node.
 [ $# -gt 0 ] || set -- "$ROOT"/docs/guides/{sessions,theft,sockets,gateway,introspection,tutorial}.md
 PATH=$(realpath "$BIN"):$PATH
-exec /usr/bin/python3 "$ROOT/scripts/tutorial.d/main.py" "$@"
+exec /usr/bin/python3 "$ROOT/Tests/EndToEnd/tutorial/main.py" "$@"

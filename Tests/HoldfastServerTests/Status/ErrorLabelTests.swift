@@ -3,6 +3,7 @@
 import ClusterConfig
 import Foundation
 import HoldfastWire
+import TestKit
 import Testing
 
 @testable import ClusterStatus
@@ -55,8 +56,7 @@ struct ErrorLabelTests {
     /// `scripts/check` verifies that the reference has every error of the source.
     @Test("each first word in the reference is a label")
     func reference() throws {
-        let page = URL(fileURLWithPath: #filePath)
-            .appendingPathComponent("../../../docs/reference/errors.md").standardized
+        let page = URL.checkout("docs/reference/errors.md")
         let words = try String(contentsOf: page, encoding: .utf8).split(separator: "\n")
             .filter { $0.hasPrefix("| `") }
             .map { String($0.dropFirst(3).prefix(while: \.isUppercase)) }
