@@ -43,6 +43,8 @@ struct Group {
     static let tick = Milliseconds(100)
 
     var members: [GroupMember] = []
+    /// Stored, because unoptimized code copies each member to read its id.
+    private(set) var ids: [NodeID] = []
     var network: [Message] = []
     var random: SeededRandom
     /// Cut links, as [from, to].
@@ -130,6 +132,7 @@ struct Group {
         let start = Instant(id.rawValue * 1_000_000_000)
         let raft = disk.restart(configuration, at: start)
         let replica = Replica(group: Self.id, raft: raft, machine: machine, tuning: tuning)
+        ids.append(id)
         members.append(
             GroupMember(replica: replica, disk: disk, snapshot: machine.encodedSnapshot())
         )
@@ -138,8 +141,6 @@ struct Group {
     subscript(id: NodeID) -> Replica { members[index(of: id)].replica }
 
     func index(of id: NodeID) -> Int { Int(id.rawValue) - 1 }
-
-    var ids: [NodeID] { members.map(\.replica.raft.id) }
 
     var leader: NodeID? {
         members.filter { $0.isUp && $0.replica.isLeader }
@@ -163,8 +164,7 @@ struct Group {
     /// Whether a node is running: it exists, and is neither down nor stopped.
     func isAwake(_ id: NodeID) -> Bool {
         guard members.indices.contains(index(of: id)) else { return false }
-        let member = members[index(of: id)]
-        return member.isUp && member.pausedAt == nil
+        return members[index(of: id)].isUp && members[index(of: id)].pausedAt == nil
     }
 
     /// Runs one turn of one node: passes its inputs, executes its effects and checks everything. A
@@ -173,7 +173,7 @@ struct Group {
     mutating func turn(_ id: NodeID, _ inputs: (inout Replica, inout ReplicaEffects) -> Void) {
         let index = index(of: id)
         guard members[index].isUp, broken == nil else { return }
-        let before = members[index].replica
+        let before = members[index].replica.raft
         let clock = members[index].pausedAt ?? clock(of: id)
         members[index].pausedAt = nil
         var effects = ReplicaEffects()
@@ -189,7 +189,7 @@ struct Group {
         answersPerTurnMax = max(answersPerTurnMax, effects.answers.count)
         members[index].isUnfinished = effects.isUnfinished
         for command in effects.longCommands { members[index].work.append(.run(command)) }
-        if effects.stop == nil { check(index, before: before.raft) }
+        if effects.stop == nil { check(index, before: before) }
         carryOut(effects, at: index)
     }
 
