@@ -118,9 +118,9 @@ struct PriceTests {
         alone(call, in: group)
         guard command.flags.isDisjoint(with: [.wholeDatabase, .imports]) else { return }
         var transaction = Transaction()
+        let isNumbered = request.isNumbered
         for number in 0... {
-            let next =
-                request.isNumbered ? Call(request.arguments(number: number).map { $0[...] }) : call
+            let next = isNumbered ? Call(request.arguments(number: number).map { $0[...] }) : call
             guard let next, (try? transaction.add(next)) != nil else { break }
         }
         try #require(!transaction.calls.isEmpty)

@@ -112,7 +112,7 @@ struct DamageTests {
             writer.write(UInt8(random.below(2)))
             writer.write(UInt64(0))
             writer.write(UInt64(0))
-            let body = (0..<random.below(60)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let body = random.bytes(random.below(60))
             writer.write(UInt32(random.below(2) == 0 ? body.count : random.below(100_000)))
             writer.write(body)
             writer.write(CRC32C.checksum(writer.bytes))
@@ -149,7 +149,7 @@ struct DamageTests {
         var payloads: [[UInt8]] = []
         // More than SQLite caches of a file.
         for number in 1...400 as ClosedRange<UInt64> {
-            let payload = (0..<10_000).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let payload = random.bytes(10_000)
             let content = Entry.Content.command(payload[...])
             let entry = Entry(term: Term(1), index: LogIndex(number), content: content)
             try store.store([(GroupID(0), batch(term: 1, [entry]))])

@@ -79,7 +79,7 @@ struct LogStoreTests {
         let store = try start(directory, groups: 1).store
         var random = SeededRandom(1)
         let entries = (1...12).map { index in
-            let payload = (0..<1_000_000).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let payload = random.bytes(1_000_000)
             return Entry(
                 term: Term(1),
                 index: LogIndex(UInt64(index)),

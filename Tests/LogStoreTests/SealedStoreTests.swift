@@ -519,7 +519,7 @@ struct SealedStoreTests {
             #expect(throws: LogStoreError.self) {
                 _ = try RowSeal.open(Array(blob.prefix(length)), sequence: 1, keys)
             }
-            var noise = (0..<length).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            var noise = random.bytes(length)
             noise[0] = RowSeal.sealedMarker
             #expect(throws: LogStoreError.self) { _ = try RowSeal.open(noise, sequence: 1, keys) }
             count += 2

@@ -125,9 +125,7 @@ struct SnapshotFileTests {
         let directory = TemporaryDirectory()
         let store = try open(directory)
         var random = SeededRandom(9)
-        let large = (0..<Limits.snapshotSectionBytesMax).map { _ in
-            UInt8(truncatingIfNeeded: random.next())
-        }
+        let large = random.bytes(Limits.snapshotSectionBytesMax)
         let many = (0..<2_000).map { number in (0..<number % 50).map { UInt8($0) } }
         let cases: [[[UInt8]]] = [[], [large, [UInt8](repeating: 7, count: large.count)], many]
         for (index, sections) in cases.enumerated() {

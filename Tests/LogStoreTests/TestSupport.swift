@@ -136,7 +136,7 @@ func checked(
 func testSections(_ group: GroupID, _ mark: SnapshotMark) -> [[UInt8]] {
     var random = SeededRandom(mark.position.index.rawValue &* 31 &+ UInt64(group.rawValue))
     let name = Array("group \(group.rawValue) at \(mark.position.index.rawValue). ".utf8)
-    let noise = (0..<60).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+    let noise = random.bytes(60)
     return [Array(repeatElement(name, count: 8).joined()), noise, []]
 }
 

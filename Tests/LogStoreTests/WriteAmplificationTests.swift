@@ -5,6 +5,7 @@
 import Foundation
 import RaftCore
 import Sealing
+import TestKit
 import Testing
 
 @testable import LogStore
@@ -76,11 +77,8 @@ struct WriteAmplificationTests {
 
     /// As random as a session id and its attributes: LZ4 can hardly compress it.
     private static func command(_ index: LogIndex) -> ArraySlice<UInt8> {
-        var state = index.rawValue
-        return (0..<commandBytes).map { _ in
-            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-            return UInt8(truncatingIfNeeded: state >> 56)
-        }[...]
+        var random = SeededRandom(index.rawValue)
+        return random.bytes(commandBytes)[...]
     }
 
     /// Returns a counter of this thread: the bytes written (`wchar`), or the write calls (`syscw`).

@@ -183,7 +183,7 @@ struct KeyRingTextTests {
         var count = 0
         for _ in 0..<500 {
             let length = random.below(400)
-            let noise = (0..<length).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let noise = random.bytes(length)
             #expect(isRefused(noise))
             // Random lines of a ring: only the complete ring is accepted.
             let lineCount = random.below(7)

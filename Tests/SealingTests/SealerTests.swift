@@ -19,7 +19,7 @@ struct SealerTests {
         var random = SeededRandom(5)
         var number: UInt64 = 0
         for count in Array(0...70) + [4095, 4096, 4097, 100_000] {
-            let bytes = (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            let bytes = random.bytes(count)
             for associated in [[], bytes, beside] {
                 let box = context.seal(bytes[...], number: number, associated: associated[...])
                 #expect(box.count == count + SealingContext.tagByteCount)

@@ -52,7 +52,7 @@ final class TemporaryDirectory {
 /// Returns the bytes of a reproducible key.
 func keyBytes(_ number: UInt64) -> [UInt8] {
     var random = SeededRandom(number)
-    return (0..<SecretKey.byteCount).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+    return random.bytes(SecretKey.byteCount)
 }
 
 func moment(_ seconds: Int64) -> CreationTime {

@@ -11,5 +11,9 @@ package struct SeededRandom: RandomNumberGenerator {
     /// A number in 0..<bound.
     package mutating func below(_ bound: Int) -> Int { random.below(bound) }
 
+    package mutating func bytes(_ count: Int) -> [UInt8] {
+        (0..<count).map { _ in UInt8(truncatingIfNeeded: next()) }
+    }
+
     package mutating func chance(_ percent: Int) -> Bool { below(100) < percent }
 }

@@ -4,12 +4,6 @@ import TestKit
 @testable import Keyspace
 @testable import StateMachine
 
-extension SeededRandom {
-    mutating func bytes(_ count: Int) -> [UInt8] {
-        (0..<count).map { _ in UInt8(truncatingIfNeeded: next()) }
-    }
-}
-
 extension StateMachine {
     static let testStart: UInt64 = 1_700_000_000_000
 
