@@ -6,7 +6,8 @@ import Foundation
 import Testing
 
 actor NodePermits {
-    static let shared = NodePermits(count: 3 * ProcessInfo.processInfo.activeProcessorCount)
+    /// A cluster for each processor, and one more, since tests wait for a third of their time.
+    static let shared = NodePermits(count: 3 * (ProcessInfo.processInfo.activeProcessorCount + 1))
 
     /// Whether the running test already has permits.
     @TaskLocal private static var areHeld = false
@@ -26,14 +27,23 @@ actor NodePermits {
     /// - Throws: ``HeldAlready`` for a call within the body of another, and what `body` throws.
     nonisolated func hold(_ nodeCount: Int, _ body: () async throws -> Void) async throws {
         guard !Self.areHeld else { throw HeldAlready() }
-        let taken = min(nodeCount, count)
+        // A test with one node keeps a processor as busy as one with three.
+        let taken = min(max(nodeCount, 3), count)
         await take(taken)
+        let start = ContinuousClock.now
         let result: Result<Void, any Error>
         do {
-            result = .success(try await Self.$areHeld.withValue(true, operation: body))
+            try await withTaskExecutorPreference(SpareThreads.shared) {
+                try await Self.$areHeld.withValue(true, operation: body)
+            }
+            result = .success(())
         } catch {
             result = .failure(error)
         }
+        // For `scripts/test`: the runner's own times include the wait for permits.
+        let name = Test.current?.id.nameComponents.joined(separator: "/") ?? ""
+        let line = "◇ Nodes ran \(start.duration(to: .now).components.seconds) s for \(name)\n"
+        FileHandle.standardError.write(Data(line.utf8))
         await giveBack(taken)
         try result.get()
     }
@@ -59,6 +69,19 @@ actor NodePermits {
         while let next = waiting.first, next.nodeCount <= free {
             free -= next.nodeCount
             waiting.removeFirst().turn.resume()
+        }
+    }
+}
+
+/// Runs tests that block their thread on sockets and processes. Swift's own pool has one thread for
+/// each processor, so a few such tests would stall all others.
+private final class SpareThreads: TaskExecutor {
+    static let shared = SpareThreads()
+
+    func enqueue(_ job: UnownedJob) {
+        // A serial queue gets a new thread if none is idle.
+        DispatchQueue(label: "test").async {
+            job.runSynchronously(on: self.asUnownedTaskExecutor())
         }
     }
 }
