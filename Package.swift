@@ -85,6 +85,7 @@ let tools = """
 /// Tests can also import what their dependencies import.
 let tests = """
     TestKit: RaftCore Logging
+    TestConditions:
     BytesTests: Bytes TestKit
     RaftCoreTests: RaftCore TestKit
     PeerWireTests: PeerWire
@@ -100,13 +101,15 @@ let tests = """
     LogStoreTests: LogStore TestKit
     ClusterConfigTests: ClusterConfig
     HoldfastServerTests: HoldfastServer HoldfastTesting TestKit NIOEmbedded
-    HoldfastClientTests: HoldfastClient HoldfastTesting InMemoryTracing MetricsTestKit
+    HoldfastClientTests: HoldfastClient HoldfastTesting TestConditions InMemoryTracing \
+        MetricsTestKit
     HoldfastHummingbirdTests: HoldfastHummingbird HoldfastTesting TestKit NIOEmbedded
     TokenKeeperTests: PhoneTokens
     HoldfastAdminTests: HoldfastAdmin TestKit
     CheckersTests: Checkers
     SimulationTests: Simulation
-    ClusterTests: HoldfastTesting TestKit devices-example phones-example holdfast holdfastd
+    ClusterTests: HoldfastTesting TestConditions TestKit devices-example phones-example holdfast \
+        holdfastd
     """
 
 let package = Package(
@@ -160,7 +163,7 @@ target("HoldfastServer")?.resources =
 target("RaftCoreTests")?.exclude = ["Transcripts"]
 target("SimulationTests")?.exclude = ["failed-seeds.txt"]
 target("CommandsTests")?.exclude = ["expensive.txt"]
-target("ClusterTests")?.exclude = ["Released"]
+target("ClusterTests")?.exclude = ["Released", "levels.txt"]
 
 // With HOLDFAST_PROGRAMS=1 one `swift build` compiles just the two programs, side by side:
 // `--product` can name only one.
@@ -186,16 +189,17 @@ if Context.environment["HOLDFAST_PURE"] == "1" {
     }
 }
 
-// With HOLDFAST_TEST=1 (set by `scripts/test`) these modules are optimized in debug builds too,
-// with assertions on, because their tests are CPU-bound. Optimizing the test targets would cost
-// more time than it saves.
-if Context.environment["HOLDFAST_TEST"] == "1" {
+// With HOLDFAST_TEST (set by `scripts/test`) these modules are optimized in debug builds too, with
+// assertions on, because their tests are CPU-bound. A whole module is optimized in less time than
+// its files one by one. Any value but 1 names the targets to keep, since SwiftPM would build all
+// tests before it runs one.
+if let chosen = Context.environment["HOLDFAST_TEST"] {
     let optimized = needed(by: "simulate check-history TestKit")
+    let flags = words("-O -assert-config Debug -wmo -disable-batch-mode -num-threads 2")
     for target in package.targets where optimized.contains(target.name) {
-        target.swiftSettings?.append(
-            .unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))
-        )
+        target.swiftSettings?.append(.unsafeFlags(flags, .when(configuration: .debug)))
     }
+    if chosen != "1" { keepOnly(chosen) }
 }
 
 func words(_ text: some StringProtocol) -> [String] {
@@ -216,9 +220,7 @@ func targets(_ graph: String, in folder: String) -> [Target] {
         target.dependencies = words(line).dropFirst().map(dependency)
         target.swiftSettings =
             words("ExistentialAny MemberImportVisibility InternalImportsByDefault")
-            .map { .enableUpcomingFeature($0) } + [
-                .swiftLanguageMode(.v6), .treatAllWarnings(as: .error),
-            ]
+            .map { .enableUpcomingFeature($0) } + [.swiftLanguageMode(.v6)]
         return target
     }
 }

@@ -2,11 +2,12 @@ import HoldfastWire
 import Logging
 import NIOCore
 import ServiceLifecycle
+import TestConditions
 import Testing
 
 @testable import HoldfastClient
 
-@Suite(.timeLimit(.minutes(2))) struct ConcurrencyTests {
+@Suite(.realTime, .timeLimit(.minutes(2))) struct ConcurrencyTests {
     @Test(arguments: [1, 3])
     func `Each of many concurrent calls gets its own reply`(connections: Int) async throws {
         let calls = 5_000
@@ -81,7 +82,7 @@ import Testing
     }
 }
 
-@Suite(.timeLimit(.minutes(1))) struct LifecycleTests {
+@Suite(.realTime, .timeLimit(.minutes(1))) struct LifecycleTests {
     private let zeros = [UInt8](repeating: 0, count: SessionID.randomByteCount)
 
     @Test func `Graceful shutdown completes calls, refuses new ones and closes the connections`()

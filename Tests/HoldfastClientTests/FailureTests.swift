@@ -2,11 +2,12 @@ import HoldfastWire
 import Logging
 import NIOCore
 import NIOPosix
+import TestConditions
 import Testing
 
 @testable import HoldfastClient
 
-@Suite(.timeLimit(.minutes(1))) struct FailureTests {
+@Suite(.realTime, .timeLimit(.minutes(1))) struct FailureTests {
     @Test func `A write whose connection is lost has an unknown outcome and is not retried`()
         async throws
     {

@@ -2,11 +2,12 @@
 
 import FoundationEssentials
 import HoldfastWire
+import TestConditions
 import Testing
 
 @testable import HoldfastClient
 
-@Suite("A client that nodes refuse", .timeLimit(.minutes(1)))
+@Suite("A client that nodes refuse", .realTime, .timeLimit(.minutes(1)))
 struct HandshakeTests {
     private let wrongPassword = FakeAnswer.error("WRONGPASS invalid username-password pair")
 

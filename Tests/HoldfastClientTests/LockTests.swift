@@ -4,11 +4,12 @@
 import HoldfastTesting
 import HoldfastWire
 import NIOCore
+import TestConditions
 import Testing
 
 @testable import HoldfastClient
 
-@Suite(.timeLimit(.minutes(1))) struct LockTests {
+@Suite(.realTime, .timeLimit(.minutes(1))) struct LockTests {
     private let store = InMemoryHoldfast()
     private var sessions: Sessions { store.client.sessions }
     private let lease = Duration.seconds(60)

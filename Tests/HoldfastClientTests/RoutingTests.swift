@@ -1,11 +1,12 @@
 import HoldfastWire
 import NIOCore
 import NIOPosix
+import TestConditions
 import Testing
 
 @testable import HoldfastClient
 
-@Suite(.timeLimit(.minutes(1))) struct RoutingTests {
+@Suite(.realTime, .timeLimit(.minutes(1))) struct RoutingTests {
     @Test func `A redirection is followed and remembered`() async throws {
         try await withNodes(2) { nodes in
             let (wrong, right) = (nodes[0], nodes[1])

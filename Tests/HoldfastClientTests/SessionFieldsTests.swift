@@ -1,9 +1,10 @@
 import HoldfastWire
+import TestConditions
 import Testing
 
 @testable import HoldfastClient
 
-@Suite(.timeLimit(.minutes(1))) struct SessionFieldsTests {
+@Suite(.realTime, .timeLimit(.minutes(1))) struct SessionFieldsTests {
     private let token = sampleToken
 
     @Test func `Fields are read by name or all together, and an invalid session returns none`()

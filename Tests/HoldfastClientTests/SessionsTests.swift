@@ -1,9 +1,10 @@
 import HoldfastWire
+import TestConditions
 import Testing
 
 @testable import HoldfastClient
 
-@Suite(.timeLimit(.minutes(1))) struct SessionsTests {
+@Suite(.realTime, .timeLimit(.minutes(1))) struct SessionsTests {
     private let token = sampleToken
 
     @Test func `Create sends all options, and an id in the subject's slot`()

@@ -1,9 +1,10 @@
 import HoldfastWire
+import TestConditions
 import Testing
 
 @testable import HoldfastClient
 
-@Suite(.timeLimit(.minutes(1))) struct ValuesTests {
+@Suite(.realTime, .timeLimit(.minutes(1))) struct ValuesTests {
     @Test func `Values are written and read as bytes`() async throws {
         try await withNodes(1) { nodes in
             let values = Locked<[String: String]>([:])

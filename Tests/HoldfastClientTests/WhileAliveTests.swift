@@ -3,9 +3,10 @@
 import HoldfastClient
 import HoldfastTesting
 import HoldfastWire
+import TestConditions
 import Testing
 
-@Suite("Work that lasts while a session lives", .timeLimit(.minutes(1)))
+@Suite("Work that lasts while a session lives", .realTime, .timeLimit(.minutes(1)))
 struct WhileAliveTests {
     private let store = InMemoryHoldfast()
     private var sessions: Sessions { store.client.sessions }

@@ -2,9 +2,10 @@
 
 import ClusterStatus
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("Applications of a cluster", .serialized)
+@Suite("Applications of a cluster", .realTime, .serialized)
 struct ApplicationTests {
     @Test("one fills its share, and the logins of others go on, also under new leaders")
     func quota() async throws {

@@ -4,9 +4,10 @@
 import Foundation
 import HoldfastClient
 import Sealing
+import TestConditions
 import Testing
 
-@Suite("Encryption at rest", .serialized)
+@Suite("Encryption at rest", .realTime, .serialized)
 struct AtRestTests {
     /// Frequent snapshots, so that there are some.
     private static let settings = ["snapshot: {entries: 40, trailing: 5}"]

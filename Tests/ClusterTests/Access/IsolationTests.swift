@@ -5,11 +5,12 @@ import Commands
 import Foundation
 import HoldfastWire
 import Secrets
+import TestConditions
 import Testing
 
 @testable import SessionAPI
 
-@Suite("Applications are apart", .serialized)
+@Suite("Applications are apart", .realTime, .serialized)
 struct IsolationTests {
     /// Is in all that only the victim may see.
     private static let secret = "confidential"

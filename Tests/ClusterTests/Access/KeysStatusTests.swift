@@ -3,9 +3,10 @@
 import ClusterConfig
 import Foundation
 import Sealing
+import TestConditions
 import Testing
 
-@Suite("A change of keys by the printed steps", .serialized)
+@Suite("A change of keys by the printed steps", .realTime, .serialized)
 struct KeysStatusTests {
     private static let tls = "transport: {peers: tls, clients: tls}"
 

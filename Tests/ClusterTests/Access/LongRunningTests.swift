@@ -7,11 +7,12 @@ import Foundation
 import HoldfastClient
 import Logging
 import Sealing
+import TestConditions
 import TestKit
 import Testing
 import Transport
 
-@Suite("Long-running programs")
+@Suite("Long-running programs", .realTime, .needs("nginx"))
 struct LongRunningTests {
     @Test("have no gap while keys, nodes, certificates and passwords change")
     func noGap() async throws {
@@ -133,7 +134,7 @@ private final class Site {
         try nginx.start(
             ["-c", path("nginx.conf"), "-p", cluster.directory],
             log: path("nginx.err"),
-            program: "/usr/sbin/nginx"
+            program: installed("nginx")
         )
         try await cluster.wait(or: text("nginx.err")) { (try? RawClient(port: ports[0])) != nil }
     }

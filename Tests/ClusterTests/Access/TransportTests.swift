@@ -9,10 +9,11 @@ import HoldfastAdmin
 import HoldfastClient
 import Logging
 import SwiftASN1
+import TestConditions
 import Testing
 import X509
 
-@Suite("Encrypted connections", .serialized)
+@Suite("Encrypted connections", .realTime, .serialized)
 struct TransportTests {
     private static let encrypted = "transport: {peers: tls, clients: tls}"
 

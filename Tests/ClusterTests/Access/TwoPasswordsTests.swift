@@ -1,9 +1,10 @@
 // A password is changed without an outage: for a while its user has two.
 
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("Two passwords")
+@Suite("Two passwords", .realTime)
 struct TwoPasswordsTests {
     private let old = "the old password"
     private let new = "the new password"

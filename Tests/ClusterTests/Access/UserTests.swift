@@ -3,9 +3,10 @@
 import Foundation
 import HoldfastClient
 import Logging
+import TestConditions
 import Testing
 
-@Suite("Users of a cluster", .serialized)
+@Suite("Users of a cluster", .realTime, .serialized)
 struct UserTests {
     private static func add(
         _ name: String,

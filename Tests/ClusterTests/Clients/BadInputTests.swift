@@ -5,9 +5,10 @@
 import ClusterConfig
 import Foundation
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A node that gets invalid input", .serialized)
+@Suite("A node that gets invalid input", .realTime, .serialized)
 struct BadInputTests {
     /// Commands, and how their replies begin.
     private static let readable: [(words: [String], answer: String)] = [

@@ -2,9 +2,10 @@
 
 import Foundation
 import HoldfastClient
+import TestConditions
 import Testing
 
-@Suite("A memory that fills up", .serialized)
+@Suite("A memory that fills up", .realTime, .serialized)
 struct MemoryTests {
     private static let settings = ["limits: {max-memory: 1MiB}"]
 

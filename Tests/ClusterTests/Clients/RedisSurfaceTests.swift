@@ -1,10 +1,11 @@
-// Tests what databases, scripts, subscribers and imports need of several nodes. `scripts/prove compare`
-// has the replies of the commands.
+// Tests what databases, scripts, subscribers and imports need of several nodes.
+// `scripts/prove compare` has the replies of the commands.
 
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("Databases, scripts and subscribers")
+@Suite("Databases, scripts and subscribers", .realTime)
 struct RedisSurfaceTests {
     /// Returns a reply's lines without those of lengths, joined by spaces.
     private func ask(_ client: RawClient, _ words: String...) -> String {
@@ -170,11 +171,14 @@ struct RedisSurfaceTests {
         }
     }
 
-    @Test("an import copies, follows the source's deletions, and spares what was written here")
+    @Test(
+        "an import copies, follows the source's deletions, and spares what was written here",
+        .needs("redis-server")
+    )
     func importing() async throws {
         try await TestCluster.with(nodeCount: 1) { cluster in
             let (port, redis) = (try TestCluster.freePorts(1)[0], Process())
-            redis.executableURL = URL(filePath: "/usr/bin/redis-server")
+            redis.executableURL = try URL(filePath: installed("redis-server"))
             redis.arguments = [
                 "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--logfile",
                 cluster.log("redis"),

@@ -1,8 +1,9 @@
 // What operators see of the errors of scripts, at the leader and at the nodes that forward them.
 
+import TestConditions
 import Testing
 
-@Suite("Errors of scripts")
+@Suite("Errors of scripts", .realTime)
 struct ScriptErrorTests {
     @Test("count as SCRIPT, whatever they say; the server's own errors keep their words")
     func labels() async throws {

@@ -1,9 +1,10 @@
 // Follows a middleware's logout through a move, a restart of all nodes, and a restore.
 
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("Session keys in a cluster")
+@Suite("Session keys in a cluster", .realTime)
 struct SessionKeysTests {
     private static let settings = ["replicas: 3", "snapshot: {entries: 20, trailing: 0}"]
 

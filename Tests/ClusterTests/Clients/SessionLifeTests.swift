@@ -6,6 +6,7 @@ import Foundation
 import HoldfastClient
 import HoldfastServer
 import Logging
+import TestConditions
 import Testing
 
 /// Counts the tasks that hold a lock.
@@ -23,7 +24,7 @@ private actor Holders {
     func leave() { now -= 1 }
 }
 
-@Suite("The life of a session on a cluster", .serialized)
+@Suite("The life of a session on a cluster", .realTime, .serialized)
 struct SessionLifeTests {
     private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 

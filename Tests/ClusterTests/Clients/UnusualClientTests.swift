@@ -6,9 +6,10 @@ import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("Unusual clients of a node", .serialized)
+@Suite("Unusual clients of a node", .realTime, .serialized)
 struct UnusualClientTests {
     @Test("nothing that a web page sends is executed")
     func webPage() async throws {

@@ -3,9 +3,10 @@
 // nothing.
 
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("The library of disk faults")
+@Suite("The library of disk faults", .needs("python3"))
 struct DiskFaultSelfTests {
     /// Runs Python in a directory with a file `file` of 4,096 times "o", on a disk of `size` bytes
     /// if given. Runs the script `earlier` before that, with its own fault.

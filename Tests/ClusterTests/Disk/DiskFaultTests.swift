@@ -8,9 +8,10 @@ import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A node whose disk fails", .serialized)
+@Suite("A node whose disk fails", .realTime, .serialized)
 struct DiskFaultTests {
     private struct Tally {
         var cases = 0

@@ -7,9 +7,10 @@ import Foundation
 import HoldfastAdmin
 import HoldfastClient
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A disk that fills up", .serialized)
+@Suite("A disk that fills up", .realTime, .serialized)
 struct DiskFullTests {
     private static let mebibyte = 1 << 20
     private static let disk = "disk: {low: 16MiB, reserve: 8MiB, ballast: 4MiB}"

@@ -12,11 +12,12 @@ import NodeData
 import RaftCore
 import Sealing
 import StateMachine
+import TestConditions
 import Testing
 
 @testable import HoldfastServer
 
-@Suite("An entry at which the nodes die", .serialized)
+@Suite("An entry at which the nodes die", .realTime, .serialized)
 struct FatalEntryTests {
     private static let report = "keeps dying at the same entry"
     private static let refusal = "have not skipped the same commands"

@@ -2,10 +2,11 @@
 // `PowerCutTests` decides itself what is lost, and may be too lenient.
 
 import Foundation
+import TestConditions
 import TestKit
 import Testing
 
-@Suite("A file system whose power is cut", .serialized)
+@Suite("A file system whose power is cut", .realTime, .serialized)
 struct FileSystemCutTests {
     @Test(
         "under all nodes of a cluster at once, under load: nothing that was acknowledged is lost",

@@ -4,9 +4,10 @@
 // HOLDFAST_TORTURE=1 tries each, with several seeds.
 
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("A node whose power is cut", .serialized)
+@Suite("A node whose power is cut", .realTime, .serialized)
 struct PowerCutTests {
     @Test(
         "before the Nth call to the disk, at startup, at work or at a stop: nothing is lost",

@@ -6,9 +6,10 @@ import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A node whose power is cut while it is repaired", .serialized)
+@Suite("A node whose power is cut while it is repaired", .realTime, .serialized)
 struct RepairCutTests {
     private enum Need {
         /// It was offline for longer than the others' logs go back.

@@ -7,9 +7,10 @@ import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A log that is repaired from the others", .serialized)
+@Suite("A log that is repaired from the others", .realTime, .serialized)
 struct RepairTests {
     private static let settings = ["snapshot: {entries: 200, trailing: 50}"]
 

@@ -5,9 +5,10 @@ import ClusterStatus
 import Foundation
 import HoldfastClient
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("Nodes whose logs are cut", .serialized)
+@Suite("Nodes whose logs are cut", .realTime, .serialized)
 struct SnapshotTests {
     /// A snapshot every 20 entries, and no entries kept before it: three rounds of `write` are
     /// enough.

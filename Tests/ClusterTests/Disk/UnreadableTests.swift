@@ -5,9 +5,10 @@ import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A disk with unreadable sectors", .serialized)
+@Suite("A disk with unreadable sectors", .realTime, .serialized)
 struct UnreadableTests {
     private static let settings = ["snapshot: {entries: 20, trailing: 0}"]
 

@@ -2,10 +2,11 @@
 
 import Foundation
 import HoldfastClient
+import TestConditions
 import TestKit
 import Testing
 
-@Suite("The dashboard", .serialized)
+@Suite("The dashboard", .realTime, .serialized, .needs("chromium"), .needs("python3"))
 struct DashboardTests {
     /// Returns the document as it is after some seconds. It contains the hidden pages too.
     private static func page(_ path: String, as user: String, _ cluster: TestCluster) throws
@@ -16,7 +17,7 @@ struct DashboardTests {
         let port = try cluster.httpPort(of: "n2")
         try browser.start(
             [
-                "--kill-after=5", "60", "/usr/bin/chromium", "--headless=new", "--no-sandbox",
+                "--kill-after=5", "60", installed("chromium"), "--headless=new", "--no-sandbox",
                 "--disable-gpu", "--virtual-time-budget=6000",
                 "--user-data-dir=\(cluster.directory)/browser", "--dump-dom",
                 "http://\(user)@127.0.0.1:\(port)/\(path)",

@@ -5,9 +5,10 @@ import ClusterConfig
 import Foundation
 import FoundationNetworking
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("The sample application")
+@Suite("The sample application", .realTime)
 struct ExampleTests {
     /// A browser that keeps one cookie.
     private struct Browser {

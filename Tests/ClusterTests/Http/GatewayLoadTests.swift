@@ -2,9 +2,10 @@
 
 import Foundation
 import HoldfastClient
+import TestConditions
 import Testing
 
-@Suite("The gateway under load and faults", .serialized)
+@Suite("The gateway under load and faults", .realTime, .serialized)
 struct GatewayLoadTests {
     private static func check(_ id: String, path: String = "/auth/nginx?wait=9000") -> String {
         "HEAD \(path) HTTP/1.1\r\nHost: n1\r\nCookie: __Secure-id=\(id)\r\n\r\n"

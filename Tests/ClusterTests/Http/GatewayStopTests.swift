@@ -2,9 +2,10 @@
 
 import Foundation
 import HoldfastClient
+import TestConditions
 import Testing
 
-@Suite("The gateway of a node that stops")
+@Suite("The gateway of a node that stops", .realTime)
 struct GatewayStopTests {
     @Test("it answers as always, and then takes no more connections")
     func stop() async throws {

@@ -3,9 +3,10 @@
 
 import Foundation
 import HoldfastClient
+import TestConditions
 import Testing
 
-@Suite("The HTTP port", .serialized)
+@Suite("The HTTP port", .realTime, .serialized)
 struct HttpTests {
     struct Reply {
         var status: Int

@@ -2,10 +2,11 @@
 
 import ClusterStatus
 import Foundation
+import TestConditions
 import TestKit
 import Testing
 
-@Suite("Alert rules and dashboards", .serialized)
+@Suite("Alert rules and dashboards", .realTime, .serialized)
 struct MonitoringTests {
     private static let directory = URL.checkout("docs/monitoring")
 

@@ -4,10 +4,11 @@
 import ClusterConfig
 import Foundation
 import HoldfastClient
+import TestConditions
 import TestKit
 import Testing
 
-@Suite("A backend for phones")
+@Suite("A backend for phones", .realTime)
 struct PhoneBackendTests {
     private struct Reply {
         var status: Int
@@ -57,7 +58,10 @@ struct PhoneBackendTests {
         return (head + headers).map { $0 + "\r\n" }.joined() + "\r\n" + body
     }
 
-    @Test("both examples log in, refresh, step up, list and log out, also after a crash")
+    @Test(
+        "both examples log in, refresh, step up, list and log out, also after a crash",
+        .needs("python3")
+    )
     func examples() async throws {
         try await TestCluster.with(spareCount: 1) { cluster in
             let file = cluster.directory + "/password"

@@ -2,9 +2,10 @@
 
 import Foundation
 import HoldfastClient
+import TestConditions
 import Testing
 
-@Suite("Reverse proxies", .serialized)
+@Suite("Reverse proxies", .realTime, .serialized, .needs("python3"))
 struct ProxyTests {
     /// Our four headers in every spelling that some application takes for them.
     private static let forgeries = "-_.!#$%&'*+^`|~".map { first in
@@ -19,7 +20,11 @@ struct ProxyTests {
             .replacing("# addAuthCookies", with: "addAuthCookies")
     }
 
-    @Test("nginx and Caddy admit users who are logged in, and nobody else")
+    @Test(
+        "nginx and Caddy admit users who are logged in, and nobody else",
+        .needs("nginx"),
+        .needs("caddy")
+    )
     func nginxAndCaddy() async throws {
         try await check(
             loginStatus: 302,
@@ -29,7 +34,7 @@ struct ProxyTests {
         )
     }
 
-    @Test("Traefik does the same", .enabled(if: Proxy.traefik != nil, "traefik is not in PATH"))
+    @Test("Traefik does the same", .needs("traefik"))
     func traefik() async throws {
         try await check(
             loginStatus: 401,

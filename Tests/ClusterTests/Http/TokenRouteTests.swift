@@ -3,9 +3,10 @@
 import Foundation
 import HoldfastClient
 import HoldfastWire
+import TestConditions
 import Testing
 
-@Suite("The public routes of the gateway")
+@Suite("The public routes of the gateway", .realTime)
 struct TokenRouteTests {
     @Test("refusals are cheap, limited for each session, and never a logout in an outage")
     func refusals() async throws {

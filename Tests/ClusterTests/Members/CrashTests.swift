@@ -3,9 +3,10 @@
 
 import Foundation
 import HoldfastClient
+import TestConditions
 import Testing
 
-@Suite("A cluster of processes", .serialized)
+@Suite("A cluster of processes", .realTime, .serialized)
 struct CrashTests {
     private static let workers = 12
 

@@ -3,11 +3,15 @@
 
 import ClusterConfig
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("Failover for plain Redis clients")
+@Suite("Failover for plain Redis clients", .realTime)
 struct FailoverTests {
-    @Test("the death of another node fails no write, and clients find a live one")
+    @Test(
+        "the death of another node fails no write, and clients find a live one",
+        .needs("haproxy")
+    )
     func failover() async throws {
         // An election on a slow machine must not end a request.
         let settings = [TestCluster.sentinels, "timing: {parking: 60s, commit: 60s}"]

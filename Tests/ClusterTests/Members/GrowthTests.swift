@@ -8,9 +8,10 @@ import HoldfastAdmin
 import HoldfastClient
 import HoldfastServer
 import RaftCore
+import TestConditions
 import Testing
 
-@Suite("A cluster whose members change", .serialized)
+@Suite("A cluster whose members change", .realTime, .serialized)
 struct GrowthTests {
     private static let workers = 8
 

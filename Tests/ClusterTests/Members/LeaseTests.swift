@@ -4,9 +4,10 @@
 import ClusterConfig
 import Foundation
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("Reads by lease", .serialized)
+@Suite("Reads by lease", .realTime, .serialized)
 struct LeaseTests {
     private static let settings = ["reads: lease", "max-clock-drift: 1%"]
 

@@ -6,9 +6,10 @@ import ClusterStatus
 import HoldfastAdmin
 import HoldfastServer
 import HoldfastWire
+import TestConditions
 import Testing
 
-@Suite("A cluster that has moved", .serialized)
+@Suite("A cluster that has moved", .realTime, .serialized)
 struct MovedTests {
     @Test("serves at its new addresses, and sends clients there")
     func allAddresses() async throws {

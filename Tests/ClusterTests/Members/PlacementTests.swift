@@ -5,9 +5,10 @@ import ClusterStatus
 import Foundation
 import HoldfastClient
 import RaftCore
+import TestConditions
 import Testing
 
-@Suite("Groups on some of the nodes", .serialized)
+@Suite("Groups on some of the nodes", .realTime, .serialized)
 struct PlacementTests {
     private static let settings = ["replicas: 3", "snapshot: {entries: 20, trailing: 0}"]
 

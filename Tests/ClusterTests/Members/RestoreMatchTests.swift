@@ -5,9 +5,10 @@ import Foundation
 import HoldfastAdmin
 import HoldfastClient
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("Nodes that were restored differently", .serialized)
+@Suite("Nodes that were restored differently", .realTime, .serialized)
 struct RestoreMatchTests {
     /// Logs in sixty users, takes a backup, and stops the cluster. The next one uses its addresses.
     private func withBackup(

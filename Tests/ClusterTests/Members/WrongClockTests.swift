@@ -4,9 +4,10 @@
 import Foundation
 import HoldfastClient
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A node that starts with a wrong clock", .serialized)
+@Suite("A node that starts with a wrong clock", .realTime, .serialized)
 struct WrongClockTests {
     /// Sets the clock two hours ahead, by Tests/Tools/DiskFaults/clock_faults.c.
     private static let ahead = [

@@ -4,10 +4,11 @@
 import ClusterConfig
 import ClusterStatus
 import Foundation
+import TestConditions
 import TestKit
 import Testing
 
-@Suite("A node as a service")
+@Suite("A node as a service", .realTime)
 struct ServiceTests {
     private func check(_ name: String, _ cluster: TestCluster) throws -> (code: Int32, text: String)
     {

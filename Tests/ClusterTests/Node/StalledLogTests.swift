@@ -4,9 +4,10 @@ import ClusterStatus
 import Foundation
 import HoldfastAdmin
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A node whose log is not read", .serialized)
+@Suite("A node whose log is not read", .realTime, .serialized)
 struct StalledLogTests {
     /// A named pipe to which a node writes its log.
     private final class Pipe {

@@ -3,9 +3,10 @@
 
 import Foundation
 import HoldfastServer
+import TestConditions
 import Testing
 
-@Suite("A node that must not start", .serialized)
+@Suite("A node that must not start", .realTime, .serialized)
 struct StartTests {
     @Test("mistakes in the arguments and the configuration end with 64 and 78, and write nothing")
     func mistakes() throws {

@@ -2,6 +2,7 @@
 
 import HoldfastClient
 import HoldfastTesting
+import TestConditions
 import Testing
 
 private func hold(_ requirement: Requirement) async throws {
@@ -33,13 +34,21 @@ struct MemoryRequirementTests {
     }
 }
 
-@Suite("Requirements: one node that is killed again and again", BrokenCluster(nodeCount: 1))
+@Suite(
+    "Requirements: one node that is killed again and again",
+    .realTime,
+    BrokenCluster(nodeCount: 1)
+)
 struct OneNodeRequirementTests {
     @Test(arguments: Requirement.all)
     func holds(_ requirement: Requirement) async throws { try await hold(requirement) }
 }
 
-@Suite("Requirements: three nodes, one killed after the other", BrokenCluster(nodeCount: 3))
+@Suite(
+    "Requirements: three nodes, one killed after the other",
+    .realTime,
+    BrokenCluster(nodeCount: 3)
+)
 struct ThreeNodeRequirementTests {
     @Test(arguments: Requirement.all)
     func holds(_ requirement: Requirement) async throws { try await hold(requirement) }

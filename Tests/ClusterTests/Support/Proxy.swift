@@ -1,14 +1,11 @@
 // Runs a real reverse proxy with its example configuration in front of a cluster.
 
 import Foundation
+import TestConditions
 import TestKit
 import Testing
 
 struct Proxy {
-    /// The path of Traefik, which Debian lacks; `nil` if `scripts/test` has not found it.
-    static let traefik = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
-        .map { "\($0)/traefik" }.first(where: FileManager.default.isExecutableFile)
-
     let name: String
     let port: Int
     let log: String
@@ -67,7 +64,7 @@ struct Proxy {
             }
             """
         let path = try write(text, to: directory + "/nginx.conf")
-        return try proxy.start("/usr/sbin/nginx", ["-c", path, "-p", directory], cluster)
+        return try proxy.start(installed("nginx"), ["-c", path, "-p", directory], cluster)
     }
 
     static func caddy(_ cluster: TestCluster, before application: Proxy) throws -> Proxy {
@@ -77,7 +74,7 @@ struct Proxy {
             + (try proxy.example("Caddyfile", cluster, application))
         let path = try write(text, to: cluster.directory + "/Caddyfile")
         let arguments = ["run", "--config", path, "--adapter", "caddyfile"]
-        return try proxy.start("/usr/bin/caddy", arguments, cluster)
+        return try proxy.start(installed("caddy"), arguments, cluster)
     }
 
     /// Starts Traefik as its own balancer. The nodes must accept TLS. `edit` changes the example.
@@ -124,7 +121,7 @@ struct Proxy {
             "--entryPoints.holdfast.forwardedHeaders.trustedIPs=127.0.0.1",
             "--providers.file.directory=\(directory)",
         ]
-        return try proxy.start(try #require(traefik), arguments, cluster)
+        return try proxy.start(installed("traefik"), arguments, cluster)
     }
 
     /// Starts haproxy in front of the standalone ports.
@@ -140,7 +137,7 @@ struct Proxy {
             text = text.replacing(":720\(number + 1) port 740\(number + 1)", with: ports)
         }
         let path = try write(text, to: cluster.directory + "/haproxy.cfg")
-        return try proxy.start("/usr/sbin/haproxy", ["-db", "-f", path], cluster)
+        return try proxy.start(installed("haproxy"), ["-db", "-f", path], cluster)
     }
 
     private init(_ name: String, _ cluster: TestCluster) throws {

@@ -3,10 +3,11 @@
 import Foundation
 import HoldfastAdmin
 import HoldfastClient
+import TestConditions
 import TestKit
 import Testing
 
-@Suite("The audit trail of a cluster", .serialized)
+@Suite("The audit trail of a cluster", .realTime, .serialized)
 struct AuditTests {
     @Test("contains each login and logout once, however often it is fetched")
     func follow() async throws {

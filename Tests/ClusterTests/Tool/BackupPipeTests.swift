@@ -1,9 +1,10 @@
 // Sends backups through pipes, and verifies them, with an operator's command lines.
 
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("Backups in pipes", .serialized)
+@Suite("Backups in pipes", .realTime, .serialized)
 struct BackupPipeTests {
     /// Runs a line in the cluster's directory, which also has the temporary files in `tmp`.
     private func run(_ line: String, _ cluster: TestCluster) throws -> (code: Int32, text: String) {

@@ -4,10 +4,11 @@ import ClusterConfig
 import Foundation
 import HoldfastClient
 import HoldfastServer
+import TestConditions
 import TestKit
 import Testing
 
-@Suite("Backup and restore", .serialized)
+@Suite("Backup and restore", .realTime, .serialized)
 struct BackupTests {
     fileprivate static let oldID = "11111111222233334444555555555555"
     fileprivate static let newID = "99999999222233334444555555555555"

@@ -1,9 +1,10 @@
 // `holdfast bench` on a real cluster.
 
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("holdfast bench")
+@Suite("holdfast bench", .realTime)
 struct BenchTests {
     private struct Report: Decodable {
         struct Requests: Decodable {

@@ -1,10 +1,11 @@
 // `holdfast dev`, as a developer and an application's CI use it.
 
 import Foundation
+import TestConditions
 import TestKit
 import Testing
 
-@Suite("holdfast dev", .serialized)
+@Suite("holdfast dev", .realTime, .serialized)
 final class DevTests {
     private struct Addresses: Decodable {
         struct Node: Decodable {

@@ -1,9 +1,10 @@
 // What an operator can learn about a running cluster: its clients, their load, and a bug report.
 
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("Diagnosis", .serialized)
+@Suite("Diagnosis", .realTime, .serialized)
 struct DiagnosisTests {
     @Test("CLIENT LIST and KILL reach the connections of all reactors, by role")
     func clients() async throws {

@@ -2,11 +2,12 @@
 
 import HoldfastClient
 import Sealing
+import TestConditions
 import Testing
 
 @testable import holdfast
 
-@Suite("A follower of events")
+@Suite("A follower of events", .realTime)
 struct FollowerTests {
     private let start = ContinuousClock.now
 

@@ -1,6 +1,7 @@
 // Runs `holdfast import` against real Redis servers that fail, and follows its advice.
 
 import Foundation
+import TestConditions
 import Testing
 
 /// A Redis server, which ends with this object. `REDIS_SERVER` names another program.
@@ -14,8 +15,9 @@ private final class Redis {
     init(_ cluster: TestCluster, _ options: String = "") async throws {
         let ports = try TestCluster.freePorts(2)
         (port, busPort) = (ports[0], ports[1])
-        process.executableURL = URL(
-            filePath: ProcessInfo.processInfo.environment["REDIS_SERVER"] ?? "/usr/bin/redis-server"
+        process.executableURL = try URL(
+            filePath: ProcessInfo.processInfo.environment["REDIS_SERVER"]
+                ?? installed("redis-server")
         )
         let line =
             "--port \(port) --cluster-port \(busPort) --bind 127.0.0.1 --logfile \(port).log "
@@ -90,7 +92,7 @@ extension TestCluster {
     }
 }
 
-@Suite("The sources of an import")
+@Suite("The sources of an import", .realTime, .needs("redis-server"))
 struct ImportSourceTests {
     @Test("the keys go to the application of HOLDFAST_USER")
     func application() async throws {
@@ -365,7 +367,7 @@ struct ImportSourceTests {
         }
     }
 
-    @Test("errors of TLS name the option that helps")
+    @Test("errors of TLS name the option that helps", .needs("openssl"))
     func tls() async throws {
         try await TestCluster.withNode { cluster, _ in
             let (pem, key) = (cluster.directory + "/source.pem", cluster.directory + "/source.key")
@@ -373,7 +375,7 @@ struct ImportSourceTests {
                 "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes "
                 + "-subj /CN=cache.example -keyout \(key) -out \(pem)"
             let openssl = try Process.run(
-                URL(filePath: "/usr/bin/openssl"),
+                URL(filePath: installed("openssl")),
                 arguments: words(request)
             )
             try await cluster.wait { !openssl.isRunning }

@@ -4,9 +4,10 @@
 import ClusterConfig
 import ClusterStatus
 import Foundation
+import TestConditions
 import Testing
 
-@Suite("An operator's mistakes", .serialized)
+@Suite("An operator's mistakes", .realTime, .serialized)
 struct OperatorMistakeTests {
     @Test("another cluster's file changes nothing, and no change of one group escapes the trail")
     func withoutUsers() async throws {

@@ -5,9 +5,10 @@ import Foundation
 import HoldfastClient
 import HoldfastServer
 import HoldfastWire
+import TestConditions
 import Testing
 
-@Suite("holdfast session", .serialized)
+@Suite("holdfast session", .realTime, .serialized)
 struct SessionCommandTests {
     private struct Shell {
         let cluster: TestCluster

@@ -2,9 +2,10 @@
 
 import Foundation
 import Sealing
+import TestConditions
 import Testing
 
-@Suite("holdfast verify", .serialized)
+@Suite("holdfast verify", .realTime, .serialized)
 struct VerifyTests {
     private func verify(_ path: String, _ cluster: TestCluster) throws -> (
         code: Int32, text: String
