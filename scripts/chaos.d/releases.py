@@ -41,7 +41,7 @@ class Releases(Part):
         self.install(node, self.released, "downgrade")
 
     def install(self, node, programs, what):
-        """Restarts a node with other programs. A change of the level that it supports shows the effect."""
+        """Restarts a node with other programs. The file that its process runs shows the effect."""
         cluster = self.cluster
         before = self.level(node, "understands")
         cluster.processes.stop(node)
@@ -49,7 +49,8 @@ class Releases(Part):
         cluster.processes.start(node)
         cluster.wait_until_caught_up(node)
         after = self.level(node, "understands")
-        cluster.note(f"{what}: {node.name} supports level {after} instead of {before}", after != before)
+        is_installed = (programs / "holdfastd").samefile(f"/proc/{node.process.pid}/exe")
+        cluster.note(f"{what}: {node.name} supports level {after}, and before {before}", is_installed)
 
     def finalize(self):
         """Raises the cluster's level, and waits until all members have it."""
@@ -58,7 +59,9 @@ class Releases(Part):
         command = (cluster.programs / "holdfast", "upgrade", "finalize", "--config", cluster.config)
         cluster.wait(lambda: run(*command, check=False).returncode == 0, "the upgrade cannot be finalized")
         cluster.wait(lambda: all(self.level(node) == latest for node in cluster.members), "a node has the old level")
-        cluster.note(f"finalize: from level {before} to {latest}", latest > before)
+        # The last release may have the latest level already.
+        if latest > before:
+            cluster.note(f"finalize: from level {before} to {latest}")
 
     def expect_refusal(self, node: Node) -> None:
         """Fails unless the last release refuses the data of a finalized upgrade, and leaves every file unchanged."""

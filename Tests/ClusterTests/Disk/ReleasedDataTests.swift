@@ -7,11 +7,12 @@ import ClusterStatus
 import Foundation
 import HoldfastClient
 import HoldfastWire
+import TestConditions
 import TestKit
 import Testing
 import Transport
 
-@Suite("Data of released commits")
+@Suite("Data of released commits", .realTime)
 struct ReleasedDataTests {
     /// A released commit, and the cluster that has written its data.
     struct Commit: CustomTestStringConvertible {
@@ -25,13 +26,11 @@ struct ReleasedDataTests {
 
     private static let commits = [
         Commit(name: "dde46be", level: .first), Commit(name: "e5f5478", level: .second),
-        Commit(
-            name: "e0f48ce",
-            level: .third,
-            nodeCount: 4,
-            settings: ["replicas: 3", "database-0: together"]
-        ),
+        Commit(name: "e0f48ce", level: .third, nodeCount: 4, settings: placed),
+        Commit(name: "4c836fb", level: .fourth, nodeCount: 4, settings: placed),
     ]
+
+    private static let placed = ["replicas: 3", "database-0: together"]
 
     /// The content of the data, as recorded by the commit that has written it.
     private struct Expected: Decodable {
@@ -95,14 +94,16 @@ struct ReleasedDataTests {
         /// These are `nil` below level 3.
         var replies: [Exchange]?
         var phones: [Phone]?
+        /// `nil` below level 4.
+        var steps: [ReleasedStep]?
     }
 
     /// The unpacked files of a commit.
     private struct Release {
         let directory: String
         let expected: Expected
-        /// Sets the nodes' clock to a few seconds after the data was written, when no session had
-        /// expired yet.
+        /// Sets the nodes' clock to a few seconds after the data was written, when no session,
+        /// mark, event or device had expired yet.
         let environment: [String: String]
 
         init(_ commit: String, in parent: String) throws {
@@ -153,6 +154,7 @@ struct ReleasedDataTests {
             try await expect(release, in: cluster)
             try await finalize(cluster, release, from: commit.level)
             try await expect(release, in: cluster)
+            try takeSteps(release, in: cluster)
             try refreshPhones(release, in: cluster)
         }
     }
@@ -173,9 +175,9 @@ struct ReleasedDataTests {
             let form = "grant_type=refresh_token&refresh_token=\(token)"
             for name in cluster.names {
                 let client = try RawClient(port: cluster.port(of: name), seconds: 40)
-                #expect(try ask(client, ["AUTH", "shop", password]) == ["OK"])
-                let reply = try ask(client, ["SESSION", "REFRESH", token, "ISSUED", "1"])
-                #expect(reply[0].hasPrefix("OLDLEVEL this needs cluster level 4"), "\(reply)")
+                #expect(try client.ask(["AUTH", "shop", password]) == ["OK"])
+                let reply = try client.ask(["SESSION", "REFRESH", token, "ISSUED", "1"])
+                #expect(reply[0].hasPrefix("-OLDLEVEL this needs cluster level 4"), "\(reply)")
                 try await cluster.wait {
                     let app = try RawClient(port: cluster.httpPort(of: name))
                     app.send(
@@ -223,7 +225,7 @@ struct ReleasedDataTests {
         let status = try cluster.holdfast(["upgrade", "status", "--json"] + options)
         #expect(status.text.contains("\"level\":\(level),\"latest\":\(latest)"), "\(status.text)")
         let warning = "the cluster is at level \(level), and refuses"
-        for command in ["status", "top"] {
+        for command in ["status", "top"] where level < latest {
             try await cluster.wait {
                 try cluster.holdfast([command] + options).text.contains(warning)
             }
@@ -255,11 +257,13 @@ struct ReleasedDataTests {
             for name in cluster.names {
                 let file = release.directory + "/cluster.backup"
                 let (code, text) = try cluster.restore(name, from: file)
-                #expect(code == 0 && text.contains("upgrade finalize"), "\(text)")
+                #expect(code == 0, "\(text)")
+                #expect(text.contains("upgrade finalize") == (commit.level < .latest), "\(text)")
                 try cluster.start(name, environment: release.environment)
             }
             try await cluster.waitUntilReady()
             try await expect(release, in: cluster)
+            try takeSteps(release, in: cluster)
             try refreshPhones(release, in: cluster)
         }
     }
@@ -307,10 +311,10 @@ struct ReleasedDataTests {
     /// Checks the databases, hashes, sets, deadlines and scripts.
     private func expectReplies(_ release: Release, in cluster: TestCluster) throws {
         guard let exchanges = release.expected.replies else { return }
-        let client = try connectShop(release, cluster)
+        let client = try connect("shop", release, cluster)
         for exchange in exchanges {
-            #expect(try ask(client, ["SELECT"] + exchange.database) == ["OK"])
-            let reply = try ask(client, exchange.command)
+            #expect(try client.ask(["SELECT"] + exchange.database) == ["OK"])
+            let reply = try client.ask(exchange.command)
             // Hashes and sets have no order.
             #expect(reply.sorted() == exchange.reply.sorted(), "\(exchange.command)")
         }
@@ -320,34 +324,34 @@ struct ReleasedDataTests {
     /// sessions.
     private func refreshPhones(_ release: Release, in cluster: TestCluster) throws {
         guard let phones = release.expected.phones else { return }
-        let client = try connectShop(release, cluster)
+        let client = try connect("shop", release, cluster)
         for phone in phones {
-            let reply = try ask(client, ["SESSION", "REFRESH", phone.token])
+            let reply = try client.ask(["SESSION", "REFRESH", phone.token])
             #expect(reply.contains(["subject", phone.subject]), "\(phone.subject): \(reply)")
-            #expect(try ask(client, ["SESSION", "REFRESH", phone.stolen]) == ["status", "reused"])
+            #expect(try client.ask(["SESSION", "REFRESH", phone.stolen]) == ["status", "reused"])
         }
     }
 
-    private func connectShop(_ release: Release, _ cluster: TestCluster) throws -> RawClient {
-        let client = try RawClient(port: cluster.port(of: "n2"), seconds: 60)
-        let password = try #require(release.expected.users?["shop"]).password
-        #expect(try ask(client, ["AUTH", "shop", password]) == ["OK"])
+    /// Checks applications, rules, lists, places, devices and proofs. This changes the data.
+    private func takeSteps(_ release: Release, in cluster: TestCluster) throws {
+        var clients: [String: RawClient] = [:]
+        for step in release.expected.steps ?? [] {
+            let client = try clients[step.user] ?? connect(step.user, release, cluster)
+            clients[step.user] = client
+            try step.check(on: client)
+        }
+    }
+
+    private func connect(
+        _ user: String,
+        _ release: Release,
+        _ cluster: TestCluster
+    ) throws -> RawClient {
+        let known = try #require(release.expected.users?[user])
+        let port = known.role == "monitor" ? cluster.clusterPort : cluster.port
+        let client = try RawClient(port: port("n2"), seconds: 60)
+        #expect(try client.ask(["AUTH", user, known.password]) == ["OK"])
         return client
-    }
-
-    /// Returns the texts and numbers of a command's reply.
-    private func ask(_ client: RawClient, _ command: [String]) throws -> [String] {
-        func read() throws -> [String] {
-            let line = try #require(client.line())
-            let rest = String(line.dropFirst())
-            switch (line.first, Int(rest)) {
-            case ("*", let count?): return try (0..<max(count, 0)).flatMap { _ in try read() }
-            case ("$", let count?) where count >= 0: return [try #require(client.line())]
-            default: return [rest]
-            }
-        }
-        client.send(command: command)
-        return try read()
     }
 
     private func expect(_ session: Expected.Session, _ client: HoldfastClient) async throws {

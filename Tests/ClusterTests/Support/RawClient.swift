@@ -123,16 +123,33 @@ final class RawClient {
         try ask(line.split(separator: " ").map(String.init))
     }
 
-    func reply() throws -> [String] {
+    func reply() throws -> [String] { try nestedReply().texts }
+
+    enum Reply: Equatable {
+        case null
+        /// A string, a number, or an error with its minus sign.
+        case text(String)
+        case list([Reply])
+
+        var texts: [String] {
+            switch self {
+            case .null: ["nil"]
+            case .text(let text): [text]
+            case .list(let items): items.flatMap(\.texts)
+            }
+        }
+    }
+
+    func nestedReply() throws -> Reply {
         guard let head = line() else { throw ProcessFailure(description: "no reply") }
         guard "$*".contains(head.prefix(1)), let count = Int(head.dropFirst()) else {
-            return [head.hasPrefix("-") ? head : String(head.dropFirst())]
+            return .text(head.hasPrefix("-") ? head : String(head.dropFirst()))
         }
-        guard count >= 0 else { return ["nil"] }
-        if head.hasPrefix("*") { return try (0..<count).flatMap { _ in try reply() } }
-        return [
+        guard count >= 0 else { return .null }
+        if head.hasPrefix("*") { return .list(try (0..<count).map { _ in try nestedReply() }) }
+        return .text(
             String(decoding: (0..<count + 2).compactMap { _ in byte() }.dropLast(2), as: UTF8.self)
-        ]
+        )
     }
 
     /// Whether there are received bytes that were not read.

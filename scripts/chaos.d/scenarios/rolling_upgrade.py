@@ -13,6 +13,7 @@ SETTINGS = "groups: 4\nsnapshot: {entries: 200, trailing: 20}"
 LEVEL = released_level()
 # For each step: enough to reach every group.
 LOGINS = 24
+LISTS_LEVEL = 4
 
 
 def prepare(cluster):
@@ -62,6 +63,7 @@ def run(cluster):
     back = cluster.chance.choice(rest)
     steps += [(downgrade, back), (upgrade, back), (upgrade, first)]
     sessions = {}
+    level = cluster.releases.level(first)
     check_sessions(cluster, sessions)
     for install, node in steps:
         cluster.sleep(cluster.seconds / len(steps) / 2)
@@ -72,8 +74,10 @@ def run(cluster):
         cluster.processes.start(leader)
         cluster.wait_until_caught_up(leader)
         check_sessions(cluster, sessions)
-        check_refusal(cluster)
+        if level < LISTS_LEVEL:
+            check_refusal(cluster)
     cluster.releases.finalize()
     cluster.sleep(2)
-    cluster.releases.expect_refusal(cluster.any())
+    if cluster.releases.level(first) > level:
+        cluster.releases.expect_refusal(cluster.any())
     check_sessions(cluster, sessions)
