@@ -4,7 +4,7 @@
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 # HOLDFAST_BUILD_DIR lets several checkouts share one set of built dependencies.
-BUILD_DIR=${HOLDFAST_BUILD_DIR:-$ROOT/.build}
+BUILD_DIR=$(realpath -ms "${HOLDFAST_BUILD_DIR:-$ROOT/.build}")
 BIN=${HOLDFAST_BIN:-$BUILD_DIR/release}
 
 say() { printf '%s\n' "$*" >&2; }
@@ -34,6 +34,19 @@ need() {
         || die "could not install ${missing[*]}"
 }
 
+# need_conda PROGRAM [PACKAGE]: puts a program that Debian lacks into PATH.
+need_conda() {
+    PATH=$PATH:$BUILD_DIR/conda-$1/bin
+    command -v "$1" >/dev/null || install_conda "$BUILD_DIR/conda-$1" "${2:-$1}"
+}
+
+# install_conda DIR PACKAGE
+install_conda() {
+    command -v micromamba >/dev/null || die "$2 is missing: install micromamba, which gets it from conda-forge"
+    say "installing: $2"
+    micromamba create -y -q -p "$1" -c conda-forge "$2" >/dev/null || die "could not install $2"
+}
+
 need_toolchain() {
     command -v swift >/dev/null \
         || die "no swift in PATH: install Swift 6.2 or later from https://swift.org/install"
@@ -47,6 +60,33 @@ build() {
     # shellcheck disable=SC2086
     SWIFT_DETERMINISTIC_HASHING=1 swift build --scratch-path "$BUILD_DIR" ${HOLDFAST_BUILD_FLAGS:-} "$@"
 }
+
+# build_debug ARGUMENTS OF swift build: leaves out what only editors, debuggers and the compiler's authors use. SwiftPM looks
+# for tests in the index, so Swift modules still write theirs. Huge pages spare the compilers most page faults.
+build_debug() {
+    local parts=$BUILD_DIR/debug-parts programs linker=()
+    mkdir -p "$parts"
+    precompile_headers "$parts" -O0 && programs=$(build --show-bin-path "$@") || return
+    [ ! -x "$(toolchain_programs)/ld.lld" ] || linker=(-Xswiftc -use-ld=lld)
+    GLIBC_TUNABLES=glibc.malloc.hugetlb=1 build -debug-info-format none --disable-index-store \
+        -Xswiftc -index-store-path -Xswiftc "$programs/index/store" -Xswiftc -index-ignore-system-modules \
+        -Xswiftc -Xfrontend -Xswiftc -sil-verify-none -Xswiftc -Xfrontend -Xswiftc -disable-llvm-verify \
+        -Xcxx -include-pch -Xcxx "$parts/standard.pch" "${linker[@]}" "$@"
+}
+
+# build_tests [TARGET...]: builds these test targets and programs, by default all. All choices share their compiled modules.
+build_tests() {
+    need_toolchain
+    mkdir -p "$BUILD_DIR"
+    export HOLDFAST_TEST=${*:-1}
+    quietly "$BUILD_DIR/tests.log" build_debug --package-path "$ROOT" --build-tests || return
+    grep -E '^/.*: warning: ' "$BUILD_DIR/tests.log" | sort -u >&2 || true
+}
+
+LEVELS=$ROOT/Tests/ClusterTests/levels.txt
+
+# cluster_tests PATTERN: prints the filter for the cluster tests of the proofs whose names match.
+cluster_tests() { awk -v name="^($1)$" '!/^#/ && $2 ~ name { print "^ClusterTests[.]" $1 }' "$LEVELS" | paste -sd '|'; }
 
 # build_release ARGUMENTS OF swift build: the programs contain the Swift runtime, so they run on machines without Swift.
 # They do not check whether accesses to a variable overlap, which tests do: that saves 5 % of the processor time.
@@ -158,10 +198,20 @@ build_binaries() {
     (cd "$ROOT" && HOLDFAST_PROGRAMS=1 quietly "$BUILD_DIR/build.log" build_release) && mv "$BUILT.new" "$BUILT"
 }
 
+# test_program NAME: prints the path of the simulator or the checker: in HOLDFAST_BIN, or else in a release build of its own.
+test_program() {
+    local folder=${HOLDFAST_SIMULATE_DIR:-$ROOT/.build-simulate}
+    if [ -n "${HOLDFAST_BIN:-}" ] && [ -x "$BIN/$1" ]; then realpath "$BIN/$1"; return; fi
+    say "building $1 (the first build takes minutes) ..."
+    mkdir -p "$folder"
+    HOLDFAST_PURE=1 BUILD_DIR=$folder quietly "$folder/build.log" build -c release --package-path "$ROOT" --product "$1" \
+        && realpath "$folder/release/$1"
+}
+
 # released_programs: prints the directory with the holdfastd of the last release, or of the commit HOLDFAST_RELEASE:
 # HOLDFAST_RELEASED_BIN, or one in .build-released, where it is built from git once. Fails if there is none.
 released_programs() {
-    local commit=${HOLDFAST_RELEASE:-e0f48ce}
+    local commit=${HOLDFAST_RELEASE:-4c836fb}
     local tree=${HOLDFAST_RELEASED_BIN:-$ROOT/.build-released/$commit}
     if [ ! -x "$tree/holdfastd" ]; then
         [ -z "${HOLDFAST_RELEASED_BIN:-}" ] || { say "HOLDFAST_RELEASED_BIN=$tree has no holdfastd"; return 1; }

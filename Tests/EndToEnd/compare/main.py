@@ -28,7 +28,7 @@ def compare(seed: str, tag: bytes, count: int, required: set[bytes], keep_going:
     number = 0
     while (sent.total() < count or required - set(sent)) and (keep_going or not kinds):
         if sent.total() > count + 20_000:
-            raise Failed(f"never sent: {b' '.join(sorted(required - set(sent))).decode()}; add them to Tests/EndToEnd/compare/commands.py")
+            raise Failed(f"never sent: {b' '.join(sorted(required - set(sent))).decode()}; add them to commands.py")
         number += 1
         with contextlib.ExitStack() as stack:
             current = Round(Generator(f"{seed}/{number}", tag), sent, stack)

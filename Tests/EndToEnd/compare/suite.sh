@@ -1,10 +1,10 @@
-#!/usr/bin/env bash
+# shellcheck shell=bash
 # scripts/prove compare [--seed N] [--commands N] [--keep-going]
 #
 # Sends the same random commands to a redis-server 7.0 and to the standalone ports of three nodes, and compares every
 # reply, error text, message and key event. It runs twice: with database 0 together, and with database 0 spread and one
-# hash tag. Tests/EndToEnd/compare/differences.py lists what may differ, and commands.py what is left out. It also compares the
-# results of random Lua scripts (Tests/EndToEnd/compare/lua.py), one script for each ten commands.
+# hash tag. differences.py lists what may differ, and commands.py what is left out. It also compares the
+# results of random Lua scripts (lua.py), one script for each ten commands.
 #
 #   --seed N      repeats a run (default: 1)
 #   --commands N  the least number of commands (default: 4000); a quarter of them go to the spread database. The run
@@ -14,19 +14,9 @@
 # These ports of 127.0.0.1 must be free: those of cluster-configs/three-node.yaml plus 20000, and 26380.
 # Exit codes: 0 no difference, 1 a difference or a command without a test, 64 wrong arguments.
 
-set -euo pipefail
-# shellcheck source=scripts/lib.sh
-. "$(dirname "$0")/lib.sh"
-
-wrong() {
-    say "error: $*; see scripts/prove compare --help"
-    exit 64
-}
-
 seed=1 commands=4000 keep_going=''
 while [ $# -gt 0 ]; do
     case $1 in
-        -h | --help) usage "$0"; exit 0 ;;
         --keep-going) keep_going=1; shift ;;
         --seed | --commands)
             [[ ${2:-} =~ ^[0-9]+$ ]] || wrong "$1 needs a whole number"
@@ -37,6 +27,5 @@ while [ $# -gt 0 ]; do
     esac
 done
 
-need python3 redis-server
-need_current_binaries
-PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1 exec python3 "$ROOT/Tests/EndToEnd/compare/main.py" "$BIN" "$seed" "$commands" "$keep_going"
+need redis-server
+launch "$BIN" "$seed" "$commands" "$keep_going"

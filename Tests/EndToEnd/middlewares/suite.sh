@@ -1,4 +1,4 @@
-#!/usr/bin/env bash
+# shellcheck shell=bash
 # scripts/prove middlewares [short | NAME...] [PHASE...] [--install] [--json]
 #
 # Runs real session middlewares with the settings and rules in docs/guides/middlewares.md, and checks that page's tables.
@@ -7,7 +7,7 @@
 #   django django-redis flask pyramid cherrypy    from PyPI, into the build directory
 #   phpredis phpredis-locking symfony laravel     from Debian
 #   redis-rack rails                              from Debian; RUBYLIB can name another version of the gem redis
-#   oauth2-proxy gitea                            from conda-forge, into the build directory; skipped without micromamba
+#   oauth2-proxy gitea                            from conda-forge, into the build directory, with micromamba
 #   express                                       skipped unless NODE_PATH has express, express-session, connect-redis, redis
 #
 # Middlewares without a package there are replayed: their commands go to each node and to a redis-server, and the
@@ -33,24 +33,19 @@
 #
 # Exit codes: 0 all that ran passed, 1 one failed (its logs are kept), 64 wrong arguments.
 
-set -euo pipefail
-# shellcheck source=scripts/lib.sh
-. "$(dirname "$0")/lib.sh"
-
 real=(django django-redis flask pyramid cherrypy phpredis phpredis-locking symfony laravel redis-rack rails express oauth2-proxy gitea)
 replayed=(spring spring-indexed aspnet-8 aspnet-9 aspnet-keys authelia magento redisson connect-redis)
 default_phases=(replay race crashes spread)
 names=() phases=() options=() only_install=''
 for argument in "$@"; do
     case $argument in
-        -h | --help) usage "$0"; exit 0 ;;
         --install) only_install=1 ;;
         --json) options+=(--json) ;;
         short) names+=(django-redis pyramid phpredis-locking "${replayed[@]}") options+=(--short) default_phases=(replay race crashes) ;;
         replay | race | crashes | spread) phases+=("$argument") ;;
         *)
             printf '%s\n' "${real[@]}" "${replayed[@]}" | grep -xF -- "$argument" >/dev/null \
-                || { say "error: unknown argument '$argument'; see scripts/prove middlewares --help"; exit 64; }
+                || wrong "unknown argument '$argument'"
             names+=("$argument")
             ;;
     esac
@@ -59,8 +54,7 @@ done
 [ ${#phases[@]} -gt 0 ] || phases=("${default_phases[@]}")
 options+=(--phases "${phases[@]}")
 
-tools=$(realpath -m "$BUILD_DIR/middlewares")
-debian=(haproxy python3 redis-server) pypi=() conda=()
+debian=(haproxy redis-server) pypi=() conda=()
 for name in "${names[@]}"; do
     case $name in
         django) pypi+=('Django>=5.2,<6') ;;
@@ -83,29 +77,12 @@ for name in "${names[@]}"; do
         gitea) conda+=("$name") ;;
     esac
 done
-[ ${#pypi[@]} -eq 0 ] || debian+=(python3-venv)
 mapfile -t debian < <(printf '%s\n' "${debian[@]}" | sort -u)
 need "${debian[@]}"
-mkdir -p "$tools"
-if [ ${#pypi[@]} -gt 0 ]; then
-    [ -x "$tools/python/bin/pip" ] || python3 -m venv "$tools/python"
-    # Needs no network if all are installed.
-    "$tools/python/bin/pip" install --quiet --no-compile gunicorn 'redis>=8,<9' "${pypi[@]}" >&2 \
-        || die "could not install ${pypi[*]}"
-fi
+[ ${#pypi[@]} -eq 0 ] || need_pypi gunicorn 'redis>=8,<9' "${pypi[@]}"
 for name in "${conda[@]}"; do
-    [ ! -x "$tools/$name/bin/$name" ] || continue
-    if command -v micromamba >/dev/null; then
-        say "installing: $name"
-        micromamba create -y -q -p "$tools/$name" -c conda-forge "$name" >/dev/null || die "could not install $name"
-    else
-        say "skipping $name: install micromamba, which gets it from conda-forge"
-        options+=(--skip "$name")
-    fi
+    [ -x "$TOOLS/$name/bin/$name" ] || install_conda "$TOOLS/$name" "$name"
 done
 [ -z "$only_install" ] || exit 0
 
-need_current_binaries
-export PYTHONPATH=$ROOT/scripts${PYTHONPATH:+:$PYTHONPATH}
-# The cache holds the bytecode of the libraries too, and keeps that of the applications out of the checkout.
-PYTHONPYCACHEPREFIX=$tools/cache exec python3 "$ROOT/Tests/EndToEnd/middlewares/main.py" "$BIN" "$tools" "${names[@]}" "${options[@]}"
+launch "$BIN" "$TOOLS" "${names[@]}" "${options[@]}"

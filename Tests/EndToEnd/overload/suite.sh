@@ -1,4 +1,4 @@
-#!/usr/bin/env bash
+# shellcheck shell=bash
 # scripts/prove overload [--seed N] [--seconds N] [--only TEXT]
 #
 # Sends the most expensive requests within the limits to three nodes with `max-memory: 256MiB` and a limited address
@@ -16,11 +16,4 @@
 # These ports of 127.0.0.1 must be free: those of cluster-configs/three-node.yaml plus 20000.
 # Exit codes: 0 passed, 1 failed, 2 wrong arguments.
 
-set -euo pipefail
-# shellcheck source=scripts/lib.sh
-. "$(dirname "$0")/lib.sh"
-case "${1:-}" in -h | --help) usage "$0"; exit 0 ;; esac
-
-need python3
-need_current_binaries
-PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1 exec python3 "$ROOT/Tests/EndToEnd/overload/main.py" "$BIN" "$@"
+launch "$BIN" "$@"

@@ -1,4 +1,4 @@
-#!/usr/bin/env bash
+# shellcheck shell=bash
 # scripts/prove phones [--short] [--refreshes N]
 #
 # Runs TokenKeeper.swift and backend.py of docs/guides/phones.md against three nodes, for a phone
@@ -11,13 +11,6 @@
 #
 # Exit codes: 0 all passed, 1 something failed, 2 wrong arguments.
 
-set -euo pipefail
-# shellcheck source=scripts/lib.sh
-. "$(dirname "$0")/lib.sh"
-case "${1:-}" in -h | --help) usage "$0"; exit 0 ;; esac
-
 need_toolchain
-need python3 python3-cryptography
-need_current_binaries
-export HOLDFAST_BIN=$BIN PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1 no_proxy=127.0.0.1
-exec /usr/bin/python3 "$ROOT/Tests/EndToEnd/phones/main.py" "$@"
+need python3-cryptography
+launch "$@"

@@ -1,4 +1,4 @@
-#!/usr/bin/env bash
+# shellcheck shell=bash
 # scripts/prove runbooks [PAGE...] [--nodes 3|6]
 # scripts/prove runbooks --check
 #
@@ -16,33 +16,14 @@
 # from conda-forge, with micromamba.
 # Exit codes: 0 passed, 1 failed, 2 wrong arguments.
 
-set -euo pipefail
-# shellcheck source=scripts/lib.sh
-. "$(dirname "$0")/lib.sh"
+[ "${1:-}" != --check ] || exec "$PYTHON" "$SUITE/main.py" --check
 
-export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$ROOT/scripts
-MAIN=$ROOT/Tests/EndToEnd/runbooks/main.py
-case "${1:-}" in
-    -h | --help) usage "$0"; exit 0 ;;
-    --check) exec python3 "$MAIN" --check ;;
-esac
-
-need iproute2 openssl python3 redis-tools
-selected=$(python3 "$MAIN" --list "$@")
-need_current_binaries
+need openssl redis-tools
+selected=$("$PYTHON" "$SUITE/main.py" --list "$@")
 released=
 case $selected in *upgrade.* | *fatal-entry.*) released=$(HOLDFAST_RELEASE=e0f48ce released_programs) ;; esac
 if [[ $selected == *backup.object_store* ]]; then
-    store=$(realpath -m "$BUILD_DIR/object-store")
-    PATH=$PATH:$store/bin
-    if ! command -v rclone >/dev/null || ! command -v weed >/dev/null; then
-        command -v micromamba >/dev/null || die "install rclone and SeaweedFS, or micromamba, which gets them from conda-forge"
-        say "installing: rclone seaweedfs"
-        micromamba create -y -q -p "$store" -c conda-forge rclone seaweedfs >/dev/null || die "could not install them"
-    fi
+    need_conda rclone
+    need_conda weed seaweedfs
 fi
-
-# The pages' ports and the small disks exist only in these namespaces, and all processes end with them.
-apart=(unshare --net --mount-proc --pid --kill-child)
-[ "$(id -u)" -eq 0 ] || apart+=(--map-root-user)
-exec "${apart[@]}" sh -c 'ip link set lo up && exec "$@"' sh python3 "$MAIN" --programs "$BIN" --released "$released" "$@"
+launch --apart --programs "$BIN" --released "$released" "$@"

@@ -1,4 +1,4 @@
-#!/usr/bin/env bash
+# shellcheck shell=bash
 # scripts/prove sockets [--short] [--sockets N] [--old DIRECTORY]
 #
 # Runs the server of docs/guides/sockets.md on a cluster of four nodes with three replicas and with
@@ -11,13 +11,6 @@
 # HOLDFAST_PYTHON names a Python with another version of websockets than Debian's.
 # Exit codes: 0 all passed, 1 something failed, 2 wrong arguments.
 
-set -euo pipefail
-# shellcheck source=scripts/lib.sh
-. "$(dirname "$0")/lib.sh"
-case "${1:-}" in -h | --help) usage "$0"; exit 0 ;; esac
-
-need python3 python3-websockets
-need_current_binaries
+need python3-websockets
 ulimit -n "$(ulimit -Hn)"
-export HOLDFAST_BIN=$BIN PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1
-exec "${HOLDFAST_PYTHON:-/usr/bin/python3}" "$ROOT/Tests/EndToEnd/sockets/main.py" "$@"
+PYTHON=${HOLDFAST_PYTHON:-$PYTHON} launch "$@"

@@ -1,4 +1,4 @@
-#!/usr/bin/env bash
+# shellcheck shell=bash
 # scripts/prove tokens [PART...] [--caddy]
 #
 # Runs unmodified OAuth libraries and Chromium against three nodes, through the files in docs/examples/gateway.
@@ -16,16 +16,6 @@
 #
 # Exit codes: 0 all passed, 1 something failed (the logs are kept), 2 wrong arguments.
 
-set -euo pipefail
-# shellcheck source=scripts/lib.sh
-. "$(dirname "$0")/lib.sh"
-case "${1:-}" in -h | --help) usage "$0"; exit 0 ;; esac
-
-need apache2-bin caddy chromium iproute2 libapache2-mod-auth-openidc libnginx-mod-http-js libnss3-tools nginx openssl python3-venv
-tools=$BUILD_DIR/tokens
-[ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
-"$tools/bin/pip" install --quiet 'Authlib>=1.10,<2' 'requests-oauthlib>=2,<3' 'requests-oauth2client>=1.8,<2' >&2 \
-    || die "could not install the OAuth libraries"
-need_current_binaries
-export HOLDFAST_BIN=$BIN PYTHONPATH=$ROOT/scripts PYTHONDONTWRITEBYTECODE=1
-exec unshare --net sh -c 'ip link set lo up && exec "$@"' sh "$tools/bin/python" "$ROOT/Tests/EndToEnd/tokens/main.py" "$@"
+need apache2-bin caddy chromium libapache2-mod-auth-openidc libnginx-mod-http-js libnss3-tools nginx openssl
+need_pypi 'Authlib>=1.10,<2' 'requests-oauthlib>=2,<3' 'requests-oauth2client>=1.8,<2'
+launch --apart "$@"
