@@ -190,12 +190,15 @@ if Context.environment["HOLDFAST_PURE"] == "1" {
 }
 
 // With HOLDFAST_TEST (set by `scripts/test`) these modules are optimized in debug builds too, with
-// assertions on, because their tests are CPU-bound. A whole module is optimized in less time than
-// its files one by one. Any value but 1 names the targets to keep, since SwiftPM would build all
-// tests before it runs one.
+// assertions on, because their tests are CPU-bound. Any value but 1 names the targets to keep,
+// since SwiftPM would build all tests before it runs one.
 if let chosen = Context.environment["HOLDFAST_TEST"] {
     let optimized = needed(by: "simulate check-history TestKit")
-    let flags = words("-O -assert-config Debug -wmo -disable-batch-mode -num-threads 2")
+    var flags = words("-O -assert-config Debug")
+    // A whole module is optimized sooner than its files one by one, but a mutation changes one.
+    if Context.environment["HOLDFAST_PURE"] != "1" {
+        flags += words("-wmo -disable-batch-mode -num-threads 2")
+    }
     for target in package.targets where optimized.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(flags, .when(configuration: .debug)))
     }

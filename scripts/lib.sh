@@ -79,6 +79,7 @@ build_tests() {
     need_toolchain
     mkdir -p "$BUILD_DIR"
     export HOLDFAST_TEST=${*:-1}
+    say "building (the first build takes minutes); log: $BUILD_DIR/tests.log"
     quietly "$BUILD_DIR/tests.log" build_debug --package-path "$ROOT" --build-tests || return
     grep -E '^/.*: warning: ' "$BUILD_DIR/tests.log" | sort -u >&2 || true
 }

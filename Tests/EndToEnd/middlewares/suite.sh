@@ -50,7 +50,8 @@ for argument in "$@"; do
             ;;
     esac
 done
-[ ${#names[@]} -gt 0 ] || names=("${real[@]}" "${replayed[@]}")
+named=${#names[@]}
+[ "$named" -gt 0 ] || names=("${real[@]}" "${replayed[@]}")
 [ ${#phases[@]} -gt 0 ] || phases=("${default_phases[@]}")
 options+=(--phases "${phases[@]}")
 
@@ -69,7 +70,9 @@ for name in "${names[@]}"; do
         rails) debian+=(puma ruby-railties ruby-redis-actionpack) ;;
         express)
             if ! node -e 'process.argv.slice(1).forEach(require)' express express-session connect-redis redis 2>/dev/null; then
-                say "skipping express: set NODE_PATH to a node_modules with express, express-session, connect-redis and redis"
+                advice="set NODE_PATH to a node_modules with express, express-session, connect-redis and redis"
+                [ "$named" -eq 0 ] || die "express is missing: $advice"
+                say "skipping express: $advice"
                 options+=(--skip express)
             fi
             ;;
