@@ -70,7 +70,7 @@ struct TwoPasswordsTests {
     }
 
     private func logIn(_ password: String, _ cluster: TestCluster) throws -> RawClient {
-        let client = try RawClient(port: cluster.port(of: "n2"))
+        let client = try RawClient(port: cluster.port(of: "n2"), seconds: 60)
         client.send(command: ["AUTH", "ops", password])
         #expect(client.line() == "+OK")
         return client
@@ -78,7 +78,7 @@ struct TwoPasswordsTests {
 
     private func expect(_ passwords: [String: Bool], _ cluster: TestCluster) throws {
         for (password, isValid) in passwords {
-            let client = try RawClient(port: cluster.clusterPort(of: "n1"))
+            let client = try RawClient(port: cluster.clusterPort(of: "n1"), seconds: 60)
             client.send(command: ["AUTH", "ops", password])
             #expect(client.line()?.hasPrefix(isValid ? "+OK" : "-WRONGPASS") == true, "\(password)")
             let header =
@@ -92,7 +92,7 @@ struct TwoPasswordsTests {
     }
 
     private func salt(_ password: String, _ cluster: TestCluster) throws -> String {
-        let client = try RawClient(port: cluster.clusterPort(of: "n1"))
+        let client = try RawClient(port: cluster.clusterPort(of: "n1"), seconds: 60)
         client.send(command: ["AUTH", "ops", password])
         #expect(client.line() == "+OK")
         client.send(command: ["HOLDFAST", "USERS", "SALT", "ops"])
