@@ -95,7 +95,7 @@ let tests = """
     ReplicaTests: Replica TestKit
     RoutingTests: Routing TestKit
     CommandsTests: Commands Scripting
-    RequestsTests: Requests TestKit
+    RequestsTests: Requests Simulation TestKit
     SessionAPITests: HoldfastTesting SessionAPI TestKit
     SealingTests: Sealing TestKit
     LogStoreTests: LogStore TestKit
@@ -161,6 +161,8 @@ target("HoldfastServer")?.resources =
     )
     .map { .embedInCode("Http/Dashboard/\($0)") }
 target("RaftCoreTests")?.exclude = ["Transcripts"]
+target("RequestsTests")?.exclude = ["access.txt"]
+target("HoldfastServerTests")?.exclude = ["Http/access.txt"]
 target("SimulationTests")?.exclude = ["failed-seeds.txt"]
 target("CommandsTests")?.exclude = ["expensive.txt"]
 target("ClusterTests")?.exclude = ["Released", "levels.txt"]

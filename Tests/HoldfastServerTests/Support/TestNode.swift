@@ -33,6 +33,7 @@ final class TestNode {
     /// each further loop has a reactor. The cluster has started, unless it `isBootstrapping`.
     init(
         peers: [Int] = [],
+        firstLoop: (any EventLoop)? = nil,
         loops: [any EventLoop] = [],
         first: FirstStart = .bootstrap,
         isBootstrapping: Bool = false,
@@ -50,7 +51,7 @@ final class TestNode {
             keys: NodeKeys(.none)
         )
         let recovered = try recovery.open(directory, logger)
-        let all: [any EventLoop] = [channel.embeddedEventLoop] + loops
+        let all: [any EventLoop] = [firstLoop ?? channel.embeddedEventLoop] + loops
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
         (node, reactors) = recovered.makeReactors(
             on: all,

@@ -384,7 +384,7 @@ extension ClusterNode: RequestHost {
     }
 }
 
-private final class NoScripts: ScriptSources {
+final class NoScripts: ScriptSources {
     func check(_ script: Script) {}
     func resolve(_ script: inout Script) {}
     func contains(_ sum: String) -> Bool { false }
