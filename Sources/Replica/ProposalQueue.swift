@@ -31,6 +31,8 @@ struct Waiters: Sendable {
     /// Validations to repeat once the entry is applied, because its timestamp may end the session
     /// or a grace period.
     var validationsToRestart: [(proof: ValidateSession, token: RequestToken)] = []
+    /// The entry as the leader has read it before proposing it.
+    var decoded: DecodedEntry?
 
     static let none = Waiters()
 
@@ -214,7 +216,7 @@ struct ProposalQueue: Sendable {
     mutating func nextProposal(
         at time: MachineTime,
         tick: Int
-    ) -> (payload: ArraySlice<UInt8>, token: ProposalToken)? {
+    ) -> (payload: ArraySlice<UInt8>, decoded: DecodedEntry, token: ProposalToken)? {
         guard hasProposal else { return nil }
         // Growing would copy a large command several times.
         var commands = ByteWriter(capacity: 4_096 + (queued.first?.command.byteCount ?? 0) * 9 / 8)
@@ -237,13 +239,15 @@ struct ProposalQueue: Sendable {
         }
         lastToken += 1
         let token = ProposalToken(rawValue: lastToken)
-        proposing = Pending(token: token, position: .origin, waiters: waiters, tick: tick)
         let payload = EntryPayload.encode(
             time: time,
             count: count,
             encodedCommands: commands.bytes[...]
         )
-        return (payload[...], token)
+        let decoded = EntryPayload.decode(payload[...])
+        waiters.decoded = decoded
+        proposing = Pending(token: token, position: .origin, waiters: waiters, tick: tick)
+        return (payload[...], decoded, token)
     }
 
     /// Encodes as many follow-ups as fit: one command for each kind of them. A
@@ -317,7 +321,7 @@ struct ProposalQueue: Sendable {
         pending.insert(batch, at: after.map { $0 + 1 } ?? 0)
     }
 
-    /// Returns the requests of a proposal that the core refused.
+    /// Returns the requests of a proposal that is not logged.
     mutating func refused(_ token: ProposalToken) -> Waiters {
         guard let batch = proposing, batch.token == token else {
             preconditionFailure("the core refused an unknown proposal")

@@ -55,6 +55,8 @@ extension Replica {
                 guard applyCommands(of: &current, &effects) else { return currentEntry = current }
                 resumeValidations(of: current.waiters, &effects)
                 snapshots.recordAdded(bytes: current.waiters.reservedBytes)
+            } else if isStopped {
+                return
             }
             onApply?(.finished)
             applied = applied.next
@@ -79,33 +81,35 @@ extension Replica {
         )
         // No-op and membership entries concern only Raft.
         guard case .command(let payload) = entry.content else { return nil }
-        do {
-            var batch = try EntryPayload(decoding: payload)
-            let publishes = publishesSince.map { batch.time >= $0 } ?? false
-            if publishes { machine.publications = [] }
-            // Advance the state machine's clock to the entry's timestamp.
-            machine.beginEntry(
-                at: batch.time,
-                commandCount: batch.count,
-                index: entry.position.index.rawValue
-            )
-            let commands = try decodeCommands(from: &batch)
-            // `applyCommitted` has charged one unit for this entry.
-            applyBudget -= max(0, commands.count - 1)
-            // Prefetch the keys and sessions that the commands use, so that cache misses overlap.
-            if commands.count >= StateMachine.prefetchCountMin { machine.prefetch(for: commands) }
-            return EntryInProgress(
-                position: entry.position,
-                commands: commands,
-                waiters: waiters,
-                publishes: publishes
-            )
-        } catch DecodeError.newerLevel(let level) {
+        let decoded = waiters.decoded ?? EntryPayload.decode(payload, highestLevel: highestLevel)
+        let commands = decoded.commands
+        if case .newerLevel(let level) = decoded.error {
+            onApply?(.paused)
             stop(.newerLevel(group, level, supported: highestLevel))
-        } catch {
+        } else if decoded.error != nil {
+            // The process ends at this step, so the next startups offer to skip the command.
+            onApply?(.command(offset: commands.count))
             stop(.undecodableEntry(group, entry.position))
         }
-        return nil
+        guard !isStopped else { return nil }
+        let publishes = publishesSince.map { decoded.time >= $0 } ?? false
+        if publishes { machine.publications = [] }
+        // Advance the state machine's clock to the entry's timestamp.
+        machine.beginEntry(
+            at: decoded.time,
+            commandCount: commands.count,
+            index: entry.position.index.rawValue
+        )
+        // `applyCommitted` has charged one unit for this entry.
+        applyBudget -= max(0, commands.count - 1)
+        // Prefetch the keys and sessions that the commands use, so that cache misses overlap.
+        if commands.count >= StateMachine.prefetchCountMin { machine.prefetch(for: commands) }
+        return EntryInProgress(
+            position: entry.position,
+            commands: commands,
+            waiters: waiters,
+            publishes: publishes
+        )
     }
 
     /// Gives up the rest of an entry whose state is being replaced.
@@ -115,24 +119,6 @@ extension Replica {
         var waiters = entry.waiters
         waiters.writes = Array(waiters.writes.dropFirst(entry.next))
         for token in waiters.tokens { effects.answer(token, .unknown) }
-    }
-
-    /// Decodes all commands of an entry. Throws if the bytes are invalid.
-    ///
-    /// The cluster level is the feature version that all nodes use. If a command raises it above
-    /// the highest level that this release supports, throws `DecodeError.newerLevel`.
-    private func decodeCommands(from batch: inout EntryPayload) throws -> [Command] {
-        var commands: [Command] = []
-        commands.reserveCapacity(batch.count)
-        while let command = try batch.next() {
-            // Check the level before decoding further: later commands may belong to the new level,
-            // and would look like invalid bytes to this release.
-            if case .raiseLevel(let level) = command.withoutAuditWrapper, level > highestLevel {
-                throw DecodeError.newerLevel(level)
-            }
-            commands.append(command)
-        }
-        return commands
     }
 
     /// Applies the next commands of an entry, and answers each client write with its outcome.

@@ -3,6 +3,7 @@
 // Every member must be able to apply every command in the log. Therefore:
 //
 //   - A write that needs a higher level than the group's is refused.
+//   - The leader reads each entry before it proposes it. A bug then fails requests, and no node.
 //   - The level is raised only if every member has announced support in its connection handshake.
 //     A disconnected member is assumed to support only level 1.
 //
@@ -10,6 +11,7 @@
 // earlier release to roll back to, so its leaders raise the level automatically.
 
 package import Bytes
+import HoldfastWire
 package import RaftCore
 import StateMachine
 
@@ -30,6 +32,17 @@ extension Replica {
         // `raiseLevel` itself does not exist at level 1.
         let outdatedMembers = members(below: max(targetLevel, .second))
         return outdatedMembers.isEmpty ? nil : .levelUnsupported(by: outdatedMembers)
+    }
+
+    /// Whether every member could decode an entry that this node is about to propose.
+    func isReadableByAll(_ entry: DecodedEntry) -> Bool {
+        guard entry.error == nil else { return false }
+        var level = machine.level
+        return level == .latest
+            || entry.commands.allSatisfy { command in
+                if case .raiseLevel(let new) = command.withoutAuditWrapper { level = max(level, new) }
+                return command.level <= level
+            }
     }
 
     /// The members that do not support a level, as far as this node knows.
@@ -75,4 +88,13 @@ extension Replica {
                 + (startsTogether && level >= .third ? [.keepTogether] : [])
         )
     }
+}
+
+extension Answer {
+    static let unreadableEntry = refused(
+        .notDone(
+            "UNAVAILABLE the nodes could not read the entry with this request",
+            advice: ". Report this bug"
+        )
+    )
 }

@@ -346,6 +346,12 @@ package struct Replica: Sendable {
         let canProposeTime = !proposals.hasQueued && space != .exhausted
         if canProposeTime, isTimeEntryDue(at: now) { proposals.enqueueTimeEntry() }
         while let proposal = proposals.nextProposal(at: now, tick: ticks) {
+            guard isReadableByAll(proposal.decoded) else {
+                for token in proposals.refused(proposal.token).tokens {
+                    effects.answer(token, .unreadableEntry)
+                }
+                continue
+            }
             raft.step(.propose(proposal.payload, proposal.token), into: &raftEffects)
             processProposalResults(&effects)
         }

@@ -33,7 +33,8 @@ extension StopReason: CustomStringConvertible {
                 + "twice, probably after it lost its disk. Find it before you start this one again."
         case .undecodableEntry(let group, let position):
             "this version cannot read entry \(position.index.rawValue) of group "
-                + "\(group.rawValue). Start the version of holdfastd that wrote it."
+                + "\(group.rawValue). Start the version of holdfastd that wrote it. If that is "
+                + "this one, follow docs/operations/fatal-entry.md"
         case .newerLevel(let group, let level, let supported):
             "group \(group.rawValue) is at level \(level), and this version only supports levels "
                 + "up to \(supported). Start the version of holdfastd that the other nodes run. "

@@ -268,6 +268,8 @@ extension ByteReader {
             throw .unknownTag(tag)
         }
         let command = try Command(from: &self)
+        // Release 0.3.0 has logged these during `upgrade finalize`.
+        if wrapper == .limited, case .oldCall = command { return command }
         guard command.takesForwardID else { throw .unknownTag(tag) }
         return command
     }

@@ -1,6 +1,8 @@
 // Replaces one command of a group's log by a command that does nothing. All entries keep their
 // index, term and time, and all other commands their order. Does no I/O.
 //
+// A command that cannot be decoded has no known end, so the rest of its entry goes with it.
+//
 // Two kinds of later commands are replaced too:
 //
 //   - Further attempts of a forwarded command. They are the same write, and would run now.
@@ -25,32 +27,32 @@ struct LogRewrite {
     init?(_ log: [Entry], without skip: SkippedCommand) throws(DecodeError) {
         guard let start = log.firstIndex(where: { $0.position == skip.entry }) else { return nil }
         entries = Array(log[start...])
-        guard let first = try Self.decode(log[start])?.commands, skip.offset < first.count else {
-            throw .invalid("the entry has no such command")
-        }
-        let skipped = first[skip.offset]
-        kind = Self.kind(of: skipped)
+        guard let first = Self.decode(log[start]),
+            first.error == nil
+                ? skip.offset < first.commands.count : skip.offset == first.commands.count
+        else { throw .invalid("the entry has no such command") }
+        if case .newerLevel(let level) = first.error { throw .newerLevel(level) }
+        let skipped = first.commands.dropFirst(skip.offset).first ?? .time
+        kind = first.error == nil ? Self.kind(of: skipped) : "unreadable"
         for number in entries.indices {
-            guard let (time, old) = try Self.decode(entries[number]) else { continue }
-            var new = old
-            if number == 0 { new[skip.offset] = .time }
+            // A later entry that cannot be read needs a skip of its own.
+            guard let old = Self.decode(entries[number]), number == 0 || old.error == nil else {
+                continue
+            }
+            var new = old.commands
             for offset in (number == 0 ? skip.offset : 0)..<new.count
-            where Self.depends(new[offset], on: skipped, at: skip.entry.index) {
+            where (number, offset) == (0, skip.offset)
+                || Self.depends(new[offset], on: skipped, at: skip.entry.index)
+            {
                 new[offset] = .time
             }
-            guard new != old else { continue }
-            entries[number].content = .command(EntryPayload.encode(time: time, new)[...])
+            guard new != old.commands || old.error != nil else { continue }
+            entries[number].content = .command(EntryPayload.encode(time: old.time, new)[...])
         }
     }
 
-    private static func decode(
-        _ entry: Entry
-    ) throws(DecodeError) -> (time: MachineTime, commands: [Command])? {
-        guard case .command(let bytes) = entry.content else { return nil }
-        var payload = try EntryPayload(decoding: bytes)
-        var commands: [Command] = []
-        while let command = try payload.next() { commands.append(command) }
-        return (payload.time, commands)
+    private static func decode(_ entry: Entry) -> DecodedEntry? {
+        if case .command(let bytes) = entry.content { EntryPayload.decode(bytes) } else { nil }
     }
 
     private static func depends(_ later: Command, on skipped: Command, at index: LogIndex) -> Bool {

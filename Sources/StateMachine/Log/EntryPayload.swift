@@ -10,6 +10,14 @@
 package import Bytes
 package import Keyspace
 
+/// An entry, as far as it can be decoded.
+package struct DecodedEntry: Sendable {
+    package var time = MachineTime.zero
+    package var commands: [Command] = []
+    /// Why the bytes after `commands` cannot be read.
+    package var error: DecodeError?
+}
+
 /// Encodes entries, and decodes them one command at a time.
 package struct EntryPayload: Sendable {
     /// The leader's clock when it proposed the entry. It can be earlier than the time of a previous
@@ -45,16 +53,34 @@ package struct EntryPayload: Sendable {
         return try Command(from: &commandReader)
     }
 
+    /// Decodes an entry for a release that supports `highestLevel`.
+    package static func decode(_ bytes: ArraySlice<UInt8>, highestLevel: ClusterLevel = .latest)
+        -> DecodedEntry
+    {
+        var entry = DecodedEntry()
+        do throws(DecodeError) {
+            var payload = try EntryPayload(decoding: bytes)
+            entry.time = payload.time
+            entry.commands.reserveCapacity(payload.count)
+            while let command = try payload.next() {
+                // Later commands may belong to that level, and would look like invalid bytes.
+                if case .raiseLevel(let level) = command.withoutAuditWrapper, level > highestLevel {
+                    throw .newerLevel(level)
+                }
+                entry.commands.append(command)
+            }
+        } catch {
+            entry.error = error
+        }
+        return entry
+    }
+
     /// Encodes an entry of at most `Limits.commandsPerEntry` commands; more are a programming
     /// error.
     package static func encode(time: MachineTime, _ commands: some Collection<Command>) -> [UInt8] {
-        precondition(commands.count <= Limits.commandsPerEntry)
-        var writer = ByteWriter(capacity: 16 + commands.count * 64)
-        writer.write(formatVersion)
-        writer.writeVarint(time.millisecondsSince1970)
-        writer.writeCount(commands.count)
+        var writer = ByteWriter(capacity: commands.count * 64)
         for command in commands { command.encode(into: &writer) }
-        return writer.bytes
+        return encode(time: time, count: commands.count, encodedCommands: writer.bytes[...])
     }
 
     /// Encodes an entry from the concatenated bytes of `count` encoded commands.

@@ -13,8 +13,7 @@ package struct LoggedUsers {
 
     /// Ignores invalid bytes: the replica reports them when it applies the entry.
     package mutating func read(entry: ArraySlice<UInt8>) {
-        guard var payload = try? EntryPayload(decoding: entry) else { return }
-        while let command = try? payload.next() {
+        for command in EntryPayload.decode(entry).commands {
             switch command.withoutAuditWrapper {
             case .user(let change): _ = users.apply(change, applications)
             case .applications(let change): _ = try? applications.apply(change, users: users.all)
