@@ -1,14 +1,6 @@
 // The cluster level: one number for the formats that a cluster writes and the rules that it
 // applies. It is part of each group's state, and a log entry raises it once all members support it.
 // Until then the cluster can return to the previous release.
-//
-//     1   the first release, commit dde46be
-//     2   commit e5f5478: adds the level to the state and to snapshots; adds users; exempts the
-//         policy `default` from the limit on policies
-//     3   a user can have two passwords; one log tag for all Redis commands (`Call`); refresh
-//         tokens, keys for retries, guests; rotations have no limit, and their secrets are erased
-//     4   `Price.budget` limits transactions; a leader can limit the memory that a command adds;
-//         session keys, lists, DPoP and bound cookies, places, known devices, erasure, applications
 
 /// A cluster's level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
@@ -20,8 +12,9 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
     package static let second = ClusterLevel(rawValue: 2)
     package static let third = ClusterLevel(rawValue: 3)
     package static let fourth = ClusterLevel(rawValue: 4)
+    package static let fifth = ClusterLevel(rawValue: 5)
     /// The highest level that this build supports. It supports all lower ones too.
-    package static let latest = fourth
+    package static let latest = fifth
 
     package static func < (left: ClusterLevel, right: ClusterLevel) -> Bool {
         left.rawValue < right.rawValue
@@ -32,15 +25,48 @@ extension ClusterLevel: CustomStringConvertible {
     package var description: String { "\(rawValue)" }
 }
 
-// What a level permits. The codecs of formats compare the numbers instead.
+// The abilities, each with the level that adds it. Only codecs and digests compare the numbers.
 extension ClusterLevel {
-    /// Whether the log records administrative changes with their requesters, and refused attempts.
-    package var hasAuditEvents: Bool { self >= .second }
-    /// Whether the log takes any Redis command, transactions and scripts.
-    package var hasRedisCommands: Bool { self >= .third }
-    /// Whether a forwarded write can be repeated without taking effect twice.
-    package var hasReceipts: Bool { self >= .third }
-    package var hasFollowerReads: Bool { self >= .third }
-    /// Whether groups can be placed on chosen nodes.
-    package var hasPlacement: Bool { self >= .third }
+    package func has(_ ability: ClusterLevel) -> Bool { self >= ability }
+
+    /// Nodes announce their level, and the log can raise it.
+    package static var upgrades: Self { second }
+    package static var users: Self { second }
+    /// The log records administrative changes with their requesters, and refused attempts.
+    package static var auditEvents: Self { second }
+    /// The policy `default` does not count toward the limit on policies.
+    package static var freeDefaultPolicy: Self { second }
+
+    /// The log takes any Redis command, transactions and scripts. Keys have versions.
+    package static var redisCommands: Self { third }
+    /// A forwarded write can be repeated without taking effect twice.
+    package static var receipts: Self { third }
+    package static var followerReads: Self { third }
+    /// Groups can be placed on chosen nodes.
+    package static var placement: Self { third }
+    /// Also confirmations, guests, keys for retries, and changes of all sessions of a subject.
+    package static var refreshTokens: Self { third }
+    package static var unlimitedRotations: Self { third }
+    /// The secrets for retries are erased when their time is over.
+    package static var erasedSecrets: Self { third }
+    package static var twoPasswords: Self { third }
+
+    /// The state machine enforces `Price.budget`, and the memory that a leader allows.
+    package static var prices: Self { fourth }
+    package static var applications: Self { fourth }
+    package static var sessionKeys: Self { fourth }
+    package static var lists: Self { fourth }
+    package static var importReceipts: Self { fourth }
+    /// OAuth refreshes, DPoP and bound cookies.
+    package static var gatewayTokens: Self { fourth }
+    /// Also known devices.
+    package static var places: Self { fourth }
+    /// Events expire, and can be listed and erased by subject.
+    package static var histories: Self { fourth }
+    package static var sharedAgents: Self { fourth }
+    package static var backupRecords: Self { fourth }
+    /// A node reads heartbeats from the connections that it has opened.
+    package static var returnPaths: Self { fourth }
+
+    package static var placesAtRotations: Self { fifth }
 }

@@ -130,7 +130,7 @@ extension Action {
         // Earlier levels have no versions, so WATCH would miss changes.
         case .readTransaction(let transaction) where keyspace.isVersioned:
             keyspace.read(transaction, now: now)
-        default: RESPValue(.oldLevel(needing: .third))
+        default: RESPValue(.oldLevel(needing: .redisCommands))
         }
     }
 }

@@ -16,11 +16,11 @@ package struct ErrorReply: Error, Hashable, Sendable {
     /// The text without the effect and the advice, which follow a semicolon.
     package var cause: String { Self.string(text.utf8.prefix { $0 != UInt8(ascii: ";") }) }
 
-    private static func string(_ bytes: Substring.UTF8View) -> String {
+    static func string(_ bytes: Substring.UTF8View) -> String {
         String(decoding: bytes, as: UTF8.self)
     }
 
-    private func starts(with prefix: String) -> Bool { text.utf8.starts(with: prefix.utf8) }
+    func starts(with prefix: String) -> Bool { text.utf8.starts(with: prefix.utf8) }
 
     // MARK: Effect
 
@@ -49,41 +49,16 @@ package struct ErrorReply: Error, Hashable, Sendable {
         code == "UNAVAILABLE" && text.contains("outcome is unknown") ? .unknown : .notDone
     }
 
-    // MARK: Where to ask
-
-    package static func moved(slot: UInt16, host: String, port: Int) -> ErrorReply {
-        ErrorReply("MOVED \(slot) \(host):\(port)")
-    }
-
-    package static func noLeader(_ detail: String) -> ErrorReply {
-        notDone("UNAVAILABLE no leader \(detail)")
-    }
-
-    /// The slot and the leader's `host:port` of a well-formed MOVED.
-    package var redirect: (slot: UInt16, address: String)? {
-        let words = text.utf8.split(separator: UInt8(ascii: " ")).map(Self.string)
-        guard words.count >= 3, words[0] == "MOVED", let slot = UInt16(words[1]),
-            slot < HashSlot.count
-        else { return nil }
-        return (slot, words[2])
-    }
-
-    /// Whether the node did nothing because it does not lead the group.
-    package var isNotLeader: Bool { code == "MOVED" || starts(with: "UNAVAILABLE no leader") }
-
     // MARK: Requests that a retry cannot help
 
     /// Whether the login was refused, or the command for this user.
     package var isDenial: Bool { ["WRONGPASS", "NOAUTH", "NOPERM"].contains(code) }
-    package var isUnknownCommand: Bool { starts(with: "ERR unknown command") }
-    package var isUnknownSubcommand: Bool { starts(with: "ERR unknown subcommand") }
 
     /// Maximum number of bytes of a request that an error reply quotes, as in Redis.
     package static let excerptBytesMax = 128
 
     package static let tooManyClients = ErrorReply("ERR max number of clients reached")
     package var isTooManyClients: Bool { starts(with: "ERR max number of clients") }
-    package static let syntax = ErrorReply("ERR syntax error")
     package static let notInteger = ErrorReply("ERR value is not an integer or out of range")
 
     package static func arity(_ command: String) -> ErrorReply {

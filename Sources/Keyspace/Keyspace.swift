@@ -70,10 +70,10 @@ package struct Keyspace: Sendable {
 
     /// Adopts the rules of a cluster level.
     package mutating func follow(_ level: ClusterLevel) {
-        isVersioned = level >= .third
-        isPriced = level >= .fourth
-        if !hasImportReceipts, level >= .fourth { beginReceipts() }
-        hasImportReceipts = level >= .fourth
+        isVersioned = level.has(.redisCommands)
+        isPriced = level.has(.prices)
+        if !hasImportReceipts, level.has(.importReceipts) { beginReceipts() }
+        hasImportReceipts = level.has(.importReceipts)
     }
 
     package func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 {

@@ -1,7 +1,6 @@
 // The limits of keys and their commands, with their reasons. Decoders enforce them on untrusted
 // bytes; the RESP layer checks requests earlier, and more strictly.
 
-package import Bytes
 package import HoldfastWire
 
 package enum KeyspaceLimits {
@@ -79,14 +78,6 @@ package enum KeyspaceLimits {
 }
 
 extension ErrorReply {
-    package static func oldLevel(needing level: ClusterLevel) -> ErrorReply {
-        notDone(
-            "OLDLEVEL this needs cluster level \(level)",
-            advice:
-                ". When all nodes run this release, 'holdfast upgrade finalize' raises the level"
-        )
-    }
-
     package static let longPattern = ErrorReply(
         "ERR the pattern has more than \(KeyspaceLimits.patternBytes) bytes"
     )

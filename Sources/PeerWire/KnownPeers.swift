@@ -101,7 +101,7 @@ package struct KnownPeers: Hashable, Sendable {
         // Refuse a peer of the first release once the groups are at a higher level: it could not
         // load their snapshots, and would request them forever. Later releases need no such check,
         // because they stop when they receive a level that they do not support.
-        guard hello.level > .first || level == .first else {
+        guard hello.level.has(.upgrades) || !level.has(.upgrades) else {
             return .refused(.firstLevelOnly(hello.node, groups: level))
         }
         if case (.joining, .restored) = (origin, hello.origin) { origin = hello.origin }

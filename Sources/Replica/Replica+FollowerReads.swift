@@ -27,7 +27,8 @@ extension Replica {
         guard let leader = remoteLeader, leader == raft.leader, let level = peerLevels[leader]
         else { return false }
         // Earlier releases know no read requests.
-        return level.hasFollowerReads && !raft.isRepairing && ticks >= followerReads.pausedUntilTick
+        return level.has(.followerReads) && !raft.isRepairing
+            && ticks >= followerReads.pausedUntilTick
     }
 
     /// Accepts a read or a validation that a follower may answer; otherwise the same as `submit`.

@@ -30,7 +30,7 @@ extension Replica {
             return command.level > machine.level ? .levelTooLow(needed: command.level) : nil
         }
         // `raiseLevel` itself does not exist at level 1.
-        let outdatedMembers = members(below: max(targetLevel, .second))
+        let outdatedMembers = members(below: max(targetLevel, .upgrades))
         return outdatedMembers.isEmpty ? nil : .levelUnsupported(by: outdatedMembers)
     }
 
@@ -40,7 +40,9 @@ extension Replica {
         var level = machine.level
         return level == .latest
             || entry.commands.allSatisfy { command in
-                if case .raiseLevel(let new) = command.withoutAuditWrapper { level = max(level, new) }
+                if case .raiseLevel(let new) = command.withoutAuditWrapper {
+                    level = max(level, new)
+                }
                 return command.level <= level
             }
     }
@@ -80,12 +82,12 @@ extension Replica {
         else { return }
         let levels = raft.membership.members.map { supportedLevel(of: $0.id) }
         let level = levels.reduce(highestLevel, min)
-        guard levelProposalTerm != raft.term, level > .first else { return }
+        guard levelProposalTerm != raft.term, level.has(.upgrades) else { return }
         levelProposalTerm = raft.term
         let isClosed = isClosed
         proposals.enqueue(
             bootstrapCommands: [.raiseLevel(level)] + (isClosed ? [.user(.close)] : [])
-                + (startsTogether && level >= .third ? [.keepTogether] : [])
+                + (startsTogether && level.has(.redisCommands) ? [.keepTogether] : [])
         )
     }
 }

@@ -221,7 +221,8 @@ package struct Replica: Sendable {
 
     /// Queues audit events for the Raft log. Returns `false` if this node cannot propose them now.
     package mutating func report(_ events: [SessionEvent]) -> Bool {
-        guard raft.isLeader, !raft.isTransferring, machine.level > .first, proposalRefusal == nil
+        guard raft.isLeader, !raft.isTransferring, machine.level.has(.auditEvents),
+            proposalRefusal == nil
         else { return false }
         return proposals.enqueue(events)
     }

@@ -59,6 +59,8 @@ package final class NodeView {
     /// Whether groups are on chosen nodes, as of the last tick.
     package var isPlaced = false
     package var reserve = ConnectionReserve()
+    /// A level that group 0 is known to have reached. Asking the host takes a lock.
+    var knownLevel = ClusterLevel.first
     /// For the groups that are known to have receipts.
     var forwardNumbers: [GroupID: ForwardNumbers] = [:]
 

@@ -64,7 +64,9 @@ extension StateMachine {
                 if !isIntact { violations.append("tombstone \(id) malformed") }
             case .agent:
                 let isIntact = SharedAgents.isWellFormed(payload, deadline: records.deadline(id))
-                if !isIntact || level < .fourth { violations.append("agent \(id) malformed") }
+                if !isIntact || !level.has(.sharedAgents) {
+                    violations.append("agent \(id) malformed")
+                }
             case .devices:
                 let known = devices(in: id)
                 if known.deadline != records.deadline(id)

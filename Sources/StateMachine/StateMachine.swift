@@ -91,7 +91,7 @@ package struct StateMachine: Sendable {
             time = stamp
         }
         events.startNumbering(forEntryAt: index)
-        if level >= .fourth { events.expire(at: time) }
+        if level.has(.histories) { events.expire(at: time) }
         let commands = min(max(commandCount, 0), Limits.commandsPerEntry)
         removeDue(steps: Limits.timerStepsPerEntry + commands * Limits.timerStepsPerCommand)
         continueSweep()
@@ -126,7 +126,7 @@ package struct StateMachine: Sendable {
         case .oldCall(let call): return .reply(call.run(in: &keyspace))
         case .transaction(let transaction): return .reply(keyspace.apply(transaction))
         case .script(let effects, let reply):
-            if level >= .fourth, let refusal = keyspace.refusal(of: effects) {
+            if level.has(.prices), let refusal = keyspace.refusal(of: effects) {
                 return .reply(RESPValue(refusal))
             }
             // A copy: in a receipt, a slice would keep the whole entry alive.
@@ -173,7 +173,7 @@ package struct StateMachine: Sendable {
             report(events)
             return .ok
         case .raiseLevel(let level):
-            let beginsErasing = self.level < .third && level >= .third
+            let beginsErasing = !self.level.has(.erasedSecrets) && level.has(.erasedSecrets)
             self.level = max(self.level, level)
             if beginsErasing { beginSweep() }
             return .ok
@@ -194,7 +194,7 @@ package struct StateMachine: Sendable {
     package var nextDeadline: MachineTime? {
         guard sweep == nil, !keyspace.isFlushing else { return .zero }
         var earliest = records.wheel.earliestDeadline
-        if level >= .fourth, let end = events.deadline { earliest = min(end, earliest ?? end) }
+        if level.has(.histories), let end = events.deadline { earliest = min(end, earliest ?? end) }
         return keyspace.sessionKeys.nextDeadline.map { min($0, earliest ?? $0) } ?? earliest
     }
 

@@ -139,6 +139,14 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
 
+      # A day leaves time to try a release while each node can still go back.
+      - alert: HoldfastUpgradeNotFinalized
+        expr: holdfast_unfinalized_groups > 0
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} groups lack the features of the release on {{ $labels.instance }}: see 'holdfast upgrade status'"
+
       - alert: HoldfastReloadFailed
         expr: holdfast_config_last_reload_successful == 0
         for: 10m

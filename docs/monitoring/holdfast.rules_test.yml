@@ -170,3 +170,16 @@ tests:
           - {labels: '{alertname="HoldfastReplicaRepairs"}', value: 1}
           - {labels: '{alertname="HoldfastStartTakesLong"}', value: 1}
           - {labels: '{alertname="HoldfastLogoutsForgotten"}', value: 1}
+
+  - name: an upgrade is reported if a group is not finalized after a day
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_unfinalized_groups{instance="n1"}', values: '8x100 1x1400'}
+      - {series: 'holdfast_unfinalized_groups{instance="other"}', values: '8x100 0x1400'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 23h
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 25h
+        exp_samples:
+          - {labels: '{alertname="HoldfastUpgradeNotFinalized", instance="n1"}', value: 1}

@@ -127,7 +127,7 @@ extension RequestReader {
         let (handle, digest) = (try handle(frame, 2), secrets.digest(ofSecret: secret))
         let action = Action.read { [own = application.id] machine in
             // Otherwise an operator's plain refresh would work, and the apps' refreshes would not.
-            guard machine.level >= .fourth else { return RESPValue(.oldLevel(needing: .fourth)) }
+            guard machine.level.has(.gatewayTokens) else { return RESPValue(.oldLevel(needing: .gatewayTokens)) }
             if machine.isGenuine(digest, for: handle) { return .integer(1) }
             let foreign = digest.moved(from: own, to: machine.application(of: handle) ?? own)
             return .integer(machine.isGenuine(foreign, for: handle) ? -1 : 0)
@@ -142,15 +142,6 @@ extension RequestReader {
     func shortDigest(_ secret: [UInt8]) -> ShortDigest {
         ShortDigest(secrets.digest(ofSecret: secret))
     }
-}
-
-extension ErrorReply {
-    /// The reply to a refresh or a validation that has to be sent again with CONFIRMED. A node does
-    /// that itself, so only a refresh on a connection that is closing gets it.
-    package static let unconfirmed = notDone(
-        "UNAVAILABLE the connection is closing, and the refresh token is not the newest",
-        advice: ". Keep the connection open until the reply, or add CONFIRMED"
-    )
 }
 
 extension RequestReader {

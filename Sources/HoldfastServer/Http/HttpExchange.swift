@@ -95,7 +95,7 @@ final class HttpExchange: Sendable {
         guard let (observed, settings) = server.nodeAndGateway else { return refuse("starting") }
         var gateway = settings
         // A setting that comes before the upgrade must not fail each check and refresh.
-        if gateway.placeHeader != nil, observed.context.board.lowestLevel < .fourth {
+        if gateway.placeHeader != nil, !observed.context.board.lowestLevel.has(.places) {
             gateway.placeHeader = nil
         }
         if gateway.trusts(ArraySlice(request.address.utf8)) {

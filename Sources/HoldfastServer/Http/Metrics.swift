@@ -1,6 +1,7 @@
 // Writes a node's report in the text format of Prometheus. Names do not change between releases:
 // alert rules and dashboards depend on them.
 
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import RaftCore
@@ -41,6 +42,11 @@ struct Metrics {
             $0.sample(["version": report.version, "node": report.name], 1)
         }
         output.gauge("holdfast_uptime_seconds", "Time since the start.", report.uptimeSeconds)
+        output.gauge(
+            "holdfast_unfinalized_groups",
+            "Groups below the cluster level that this release supports.",
+            node.board.snapshot().count { $0.level < .latest }
+        )
         if let seconds = report.certificateSeconds {
             output.gauge(
                 "holdfast_certificate_expiry_seconds",

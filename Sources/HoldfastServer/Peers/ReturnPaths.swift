@@ -70,7 +70,7 @@ final class ReturnPath {
         self.peer = peer
         self.channel = channel
         self.node = node
-        takesHeartbeats = node.admissions.level(of: peer) ?? .first >= .fourth
+        takesHeartbeats = node.admissions.level(of: peer)?.has(.returnPaths) == true
     }
 
     /// Returns the connection, ready for responses to heartbeats; `nil` if it cannot take them.

@@ -200,7 +200,9 @@ extension Reactor {
     private func refusal(of wanted: Membership, _ group: LocalGroup) -> ErrorReply? {
         guard group.replica.isLeader else { return nil }
         // An earlier release could not read the membership.
-        guard group.replica.machine.level.hasPlacement else { return .oldLevel(needing: .third) }
+        guard group.replica.machine.level.has(.placement) else {
+            return .oldLevel(needing: .placement)
+        }
         guard group.id.rawValue == 0 || node.board.isPlaced else {
             return ErrorReply("INPROGRESS group 0 must be placed first")
         }

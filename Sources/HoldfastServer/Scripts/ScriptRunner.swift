@@ -79,10 +79,10 @@ final class ScriptRunner {
     }
 
     func add(_ request: GroupRequest) {
-        guard group.replica.machine.level.hasRedisCommands,
+        guard group.replica.machine.level.has(.redisCommands),
             let run = Run(request, tick: reactor.ticks)
         else {
-            return reactor.fail(request, with: .levelTooLow(needed: .third), group)
+            return reactor.fail(request, with: .levelTooLow(needed: .redisCommands), group)
         }
         runs[ObjectIdentifier(run)] = run
         queue.add(run)
@@ -172,7 +172,7 @@ final class ScriptRunner {
         guard let (run, evaluation) = proposed.removeValue(forKey: token) else {
             guard case .readable = answer else { return reactor.fail(request, with: answer, group) }
             // Only its dispatcher knows whether the client still waits.
-            return group.replica.machine.level.hasRedisCommands
+            return group.replica.machine.level.has(.redisCommands)
                 ? reactor.send(Route.hold, to: request.target) : add(request)
         }
         switch answer {

@@ -23,7 +23,7 @@ enum InternalCommands {
     static func watch(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
         -> RESPValue
     {
-        guard keyspace.isVersioned else { throw .oldLevel(needing: .third) }
+        guard keyspace.isVersioned else { throw .oldLevel(needing: .redisCommands) }
         return .array(call.keys.map { keyspace.guard(of: $0).reply })
     }
 

@@ -10,7 +10,7 @@ enum Lists {
             "LPUSH key element...",
             "Adds elements at the start of a list, and returns its length.",
             [.grows, .fast],
-            level: .fourth,
+            level: .lists,
             price: .listGrowth(from: 2),
             write: push(at: .head, creates: true)
         ),
@@ -18,7 +18,7 @@ enum Lists {
             "LPUSHX key element...",
             "Adds elements at the start of a list, if it exists.",
             [.grows, .fast],
-            level: .fourth,
+            level: .lists,
             price: .listGrowth(from: 2),
             write: push(at: .head, creates: false)
         ),
@@ -27,7 +27,7 @@ enum Lists {
             "Removes and returns elements at the start of a list.",
             [.fast],
             handling: .pop,
-            level: .fourth,
+            level: .lists,
             price: .listElements + .listRemoval,
             write: pop(at: .head)
         ),
@@ -35,7 +35,7 @@ enum Lists {
             "RPUSH key element...",
             "Adds elements at the end of a list, and returns its length.",
             [.grows, .fast],
-            level: .fourth,
+            level: .lists,
             price: .listGrowth(from: 2),
             write: push(at: .tail, creates: true)
         ),
@@ -43,7 +43,7 @@ enum Lists {
             "RPUSHX key element...",
             "Adds elements at the end of a list, if it exists.",
             [.grows, .fast],
-            level: .fourth,
+            level: .lists,
             price: .listGrowth(from: 2),
             write: push(at: .tail, creates: false)
         ),
@@ -52,7 +52,7 @@ enum Lists {
             "Removes and returns elements at the end of a list.",
             [.fast],
             handling: .pop,
-            level: .fourth,
+            level: .lists,
             price: .listElements + .listRemoval,
             write: pop(at: .tail)
         ),
@@ -60,21 +60,21 @@ enum Lists {
             "LLEN key",
             "Returns the length of a list.",
             [.fast],
-            level: .fourth,
+            level: .lists,
             price: .listWalk,
             read: llen
         ),
         .init(
             "LINDEX key index",
             "Returns one element of a list.",
-            level: .fourth,
+            level: .lists,
             price: .listElements,
             read: lindex
         ),
         .init(
             "LRANGE key start stop",
             "Returns a range of a list.",
-            level: .fourth,
+            level: .lists,
             price: .listElements,
             read: lrange
         ),
@@ -82,7 +82,7 @@ enum Lists {
             "LSET key index element",
             "Replaces one element of a list.",
             [.grows],
-            level: .fourth,
+            level: .lists,
             price: .listGrowth(from: 3) + .listRemoval,
             write: lset
         ),
@@ -90,21 +90,21 @@ enum Lists {
             "LINSERT key <BEFORE|AFTER> pivot element",
             "Adds an element beside another one.",
             [.grows],
-            level: .fourth,
+            level: .lists,
             price: .listGrowth(from: 4),
             write: linsert
         ),
         .init(
             "LREM key count element",
             "Removes elements with this value, and returns how many.",
-            level: .fourth,
+            level: .lists,
             price: .listRemoval,
             write: lrem
         ),
         .init(
             "LTRIM key start stop",
             "Keeps only a range of a list.",
-            level: .fourth,
+            level: .lists,
             price: .listRemoval,
             write: ltrim
         ),

@@ -76,7 +76,7 @@ package final class RedisCommand: Sendable {
         _ summary: String,
         _ flags: Flags = [],
         handling: Handling = .plain,
-        level: ClusterLevel = .third,
+        level: ClusterLevel = .redisCommands,
         differs: String = "",
         price: Tariff,
         read: Read? = nil,

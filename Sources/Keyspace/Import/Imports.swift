@@ -49,7 +49,7 @@ enum Imports {
             "IMPORT.COPY key type unix-milliseconds part parts state note item...",
             "Stores a copied key with a note, and returns 1; or 0 if the key is in another state.",
             [.grows, .imports],
-            level: .fourth,
+            level: .importReceipts,
             price: .importPart + .importReceipt,
             write: copy
         ),
@@ -57,7 +57,7 @@ enum Imports {
             "IMPORT.NOTE key unix-milliseconds state note",
             "Does the same, and keeps the key's value.",
             [.grows, .imports],
-            level: .fourth,
+            level: .importReceipts,
             price: .expiry + .importReceipt,
             write: note
         ),
@@ -66,7 +66,7 @@ enum Imports {
             "Deletes a copy if it is in this state, and returns whether it did. Frees the parts of "
                 + "an unfinished copy.",
             [.imports],
-            level: .fourth,
+            level: .importReceipts,
             price: .expiry + .expiry + .expiry,
             write: drop
         ),
@@ -217,7 +217,7 @@ private struct Part {
     init(_ call: Call, itemsFrom start: Int) throws(ErrorReply) {
         let (part, parts) = (try call.integer(4), try call.integer(5))
         let (isString, isHash) = (call.equals(2, "STRING"), call.equals(2, "HASH"))
-        let isList = call.equals(2, "LIST") && parts == 1 && call.command.level >= .fourth
+        let isList = call.equals(2, "LIST") && parts == 1 && call.command.level.has(.lists)
         guard part >= 0, part < parts,
             isString
                 ? call.count == start + 1

@@ -42,9 +42,9 @@ extension Replica {
         case .write(let submitted):
             // A command can be wrapped with its sender, for the audit log. The first cluster level
             // (feature version) has no such wrapper, so strip it.
-            let omitsRequester = !machine.level.hasAuditEvents && submitted.level == .first
+            let omitsRequester = !machine.level.has(.auditEvents) && submitted.level == .first
             var command = omitsRequester ? submitted.withoutAuditWrapper : submitted
-            if !machine.level.hasRedisCommands, case .call(let call) = command {
+            if !machine.level.has(.redisCommands), case .call(let call) = command {
                 do {
                     if let old = try OldCall(call) { command = .oldCall(old) }
                 } catch {

@@ -238,7 +238,7 @@ extension Replica {
         }
         // The share covers what the writes before this one may change.
         let allowed = min(worst, expected + share, Price.budget.added)
-        if allowed < worst, machine.level >= .fourth {
+        if allowed < worst, machine.level.has(.prices) {
             command = command.limited(to: GrowthLimit(added: allowed))
         }
         return allowed

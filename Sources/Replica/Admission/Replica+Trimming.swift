@@ -16,7 +16,7 @@ extension Replica {
 
     mutating func trimIfShort(_ room: Int) {
         guard let limit = memoryLimit, limit.bytes > 0, room < limit.bytes / Self.roomDivisor,
-            machine.level >= .fourth, proposalRefusal == nil, !raft.isTransferring,
+            machine.level.has(.prices), proposalRefusal == nil, !raft.isTransferring,
             applied > lastBeforeTrim || applied == raft.log.last.index
         else { return }
         func kept(of bytes: Int, _ divisor: Int) -> Int {

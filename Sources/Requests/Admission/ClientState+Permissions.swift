@@ -149,7 +149,7 @@ extension ClientState {
         case .setPolicy, .endPolicy:
             // Nodes of the first release forward these without a login or a name. While the cluster
             // is at their level, it records no administrative events.
-            if isAnonymous, !host.level(of: GroupID(0)).hasAuditEvents { return nil }
+            if isAnonymous, !host.level(of: GroupID(0)).has(.auditEvents) { return nil }
             object = "a policy"
         case .sessionKeys: object = "a rule"
         case .raiseLevel: object = "the cluster level"

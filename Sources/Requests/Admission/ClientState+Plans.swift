@@ -59,22 +59,31 @@ extension ClientState {
             noteRefusal(of: request.operation, reason)
             return .refused(reason)
         }
-        if let plan = request.plan { return .plan(plan) }
+        guard let operation = request.operation else { return .lookup }
         do throws(ErrorReply) {
-            switch request.operation {
-            case nil: return .lookup
+            try checkLevel(of: operation)
+            if let plan = request.plan { return .plan(plan) }
+            switch operation {
             case .keyed(let step):
                 return .step(request.rule.isWrite ? withRequester(step, request.frame) : step)
             case .multiGroup(.alive(let alive)):
                 return .plan(AlivePlan(alive, groupCount: node.groupCount))
             case .multiGroup(.applications(let change)):
-                return .plan(try plan(of: change, request.frame))
+                return .plan(plan(of: change, request.frame))
             case .multiGroup(let operation): return .plan(try plan(of: operation, request.frame))
             case .local(let command): return try start(command)
             }
         } catch {
             return .reply(RESPValue(error))
         }
+    }
+
+    /// Refuses a request that a member could not parse. Its client's node checks a forwarded one.
+    func checkLevel(of operation: Operation) throws(ErrorReply) {
+        guard node.knownLevel < .latest, !isFromNode else { return }
+        let needed = operation.level
+        if node.knownLevel < needed { node.knownLevel = host.level(of: GroupID(0)) }
+        if node.knownLevel < needed, host.hasMember(below: needed) { throw .oldLevel(needing: needed) }
     }
 
     private func start(_ command: LocalCommand) throws(ErrorReply) -> Start {
@@ -93,7 +102,6 @@ extension ClientState {
             selectedDatabase = UInt8(number)
             return .reply(.ok)
         case .backup(.done):
-            guard !host.hasMember(below: .fourth) else { throw .oldLevel(needing: .fourth) }
             return .step(step(recording: SessionEvent(.backupTaken, of: [], by: requester())))
         case .backup(.snapshot(let number)):
             let slots = host.leaders.slots(ofGroup: Int(try node.group(numbered: number).rawValue))
@@ -131,9 +139,11 @@ extension ClientState {
     private func plan(of operation: MultiGroupOperation, _ frame: RequestFrame) throws(ErrorReply)
         -> JoinPlan
     {
-        if case .users(.command(let command)) = operation { try check(command) }
-        if case .sessionKeys = operation, host.hasMember(below: .fourth) {
-            throw .oldLevel(needing: .fourth)
+        if case .users(.command(let command)) = operation, command.addsUser, !host.hasClusterKeys {
+            throw ErrorReply(
+                "ERR users need keys, by which nodes recognize each other: name a keys file in the "
+                    + "configuration"
+            )
         }
         let directory = host.leaders
         // A cluster client asks every node, and selects no database.
@@ -141,7 +151,7 @@ extension ClientState {
         var counters: Set<NodeID> = []
         var operation = operation
         // Earlier leaders can only count all groups that they lead, and that cannot be repeated.
-        if case .count(let call) = operation, servesAll, host.level(of: GroupID(0)).hasRedisCommands
+        if case .count(let call) = operation, servesAll, host.level(of: GroupID(0)).has(.redisCommands)
         {
             operation = .database(call)
         } else if case .count = operation, origin.port == .standalone {
@@ -167,11 +177,8 @@ extension ClientState {
         return JoinPlan(join)
     }
 
-    private func plan(of request: ApplicationsRequest, _ frame: RequestFrame) throws(ErrorReply)
-        -> ApplicationsPlan
-    {
-        guard !host.hasMember(below: .fourth) else { throw .oldLevel(needing: .fourth) }
-        return ApplicationsPlan(request, groupCount: node.groupCount) { change in
+    private func plan(of request: ApplicationsRequest, _ frame: RequestFrame) -> ApplicationsPlan {
+        ApplicationsPlan(request, groupCount: node.groupCount) { change in
             var step = KeyedOperation(slot: 0, action: .write(.applications(change)) { $0.reply })
             step.reach = .anyNode
             return self.withRequester(step, frame)
@@ -195,21 +202,6 @@ extension ClientState {
         )
         step.reach = .anyNode
         return step
-    }
-
-    private func check(_ command: UserCommand) throws(ErrorReply) {
-        if command.addsUser, !host.hasClusterKeys {
-            throw ErrorReply(
-                "ERR users need keys, by which nodes recognize each other: name a keys file in the "
-                    + "configuration"
-            )
-        }
-        // If group 0 is below the level, a member of an older release could not parse the request
-        // as the leader. Otherwise the leader decides: this node may be behind.
-        let level = Command.user(command).level
-        if host.level(of: GroupID(0)) < level, host.hasMember(below: level) {
-            throw .oldLevel(needing: level)
-        }
     }
 
     // MARK: Requesters
@@ -252,7 +244,7 @@ extension ClientState {
         // If the part is forwarded, the requester must travel with it: `HOLDFAST LOG` carries the
         // wrapped change. At cluster level 1, forward the original command instead, because the
         // leader may run the first release, which records no such events.
-        if max(host.level(of: GroupID(0)), change.level).hasAuditEvents {
+        if max(host.level(of: GroupID(0)), change.level).has(.auditEvents) {
             part.frame = attributed.logged
         }
         return part

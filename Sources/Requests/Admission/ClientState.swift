@@ -188,10 +188,6 @@ package final class ClientState {
                 }
                 return .run(request)
             }
-            // A leader of an earlier release would reply with a syntax error.
-            if command.row.redis?.level == .fourth, host.hasMember(below: .fourth) {
-                throw .oldLevel(needing: .fourth)
-            }
             var operation = try reader.read(frame, of: command, in: scope)
             if isSubscriber, version == .two {
                 guard let allowed = operation.forSubscriber(frame, command) else {
@@ -205,6 +201,7 @@ package final class ClientState {
             let request = ClientRequest(operation, frame, command, tick: node.ticks, at: now)
             if transaction.isOpen, operation.joinsTransaction {
                 if let reason = authorize(request) { return refuse(reason) }
+                try checkLevel(of: operation)
                 try queue(operation) { localReply($0, request) }
                 return .queued
             }

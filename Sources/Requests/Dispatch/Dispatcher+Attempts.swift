@@ -96,7 +96,7 @@ extension Dispatcher {
                 .moved(slot: step.operation.slot, host: host, port: port)
             )
         case .hold, .reactor: retry(step, of: request)
-        case .refuse(nil): fail(step, of: request, .unavailable, RefusalReason.removedNode.error)
+        case .refuse(nil): fail(step, of: request, .removed, .removedNode)
         case .refuse(let leader?):
             let error = ErrorReply("UNAVAILABLE node \(leader.rawValue) leads the group")
             fail(step, of: request, .unavailable, isCount(step) ? .countMoved : error)
@@ -134,7 +134,7 @@ extension Dispatcher {
     func ticket(for write: KeyedOperation, _ frame: RequestFrame) -> ForwardTicket? {
         let group = node.group(ofSlot: write.slot)
         let secrets = node.reader.secrets
-        if node.forwardNumbers[group] == nil, host.level(of: group).hasReceipts {
+        if node.forwardNumbers[group] == nil, host.level(of: group).has(.receipts) {
             node.forwardNumbers[group] = ForwardNumbers(sender: secrets.mintSeed().low)
         }
         let lane = id &* UInt64(HashSlot.count) &+ UInt64(write.slot)
@@ -167,11 +167,7 @@ extension Dispatcher {
         switch result {
         case .reply(.integer(0)) where step.operation.isPoll: retry(step, of: request)
         case .reply(let reply):
-            let result = StepResult(leaderReply: reply, to: step.operation) {
-                step.ticket == nil
-                    ? host.level(of: node.group(ofSlot: step.operation.slot))
-                    : host.hasMember(below: .latest) ? .third : .latest
-            }
+            let result = StepResult(leaderReply: reply, to: step.operation)
             leaderAnswered(step, of: request, with: result)
         case .lost where step.isWrite && step.ticket == nil:
             fail(step, of: request, .unknown, .unknown(ErrorReply.lostLeader))
@@ -188,7 +184,7 @@ extension Dispatcher {
         of request: ClientRequest,
         with result: StepResult
     ) {
-        guard case .failed(let failure, let error) = result, !isCount(step) else {
+        guard case .failed(let failure, _) = result, !isCount(step) else {
             return finish(step, of: request, with: result)
         }
         let isOverdue = node.isOverdue(since: step.tick)
@@ -198,17 +194,15 @@ extension Dispatcher {
         case .noLeader, .recalled: retry(step, of: request, isBusy: failure == .recalled)
         // This node was removed. The request waits until a balancer leaves it: clients retry after
         // a broken connection, but Django takes an error for a logout.
-        case .unavailable where error == RefusalReason.removedNode.error: retry(step, of: request)
+        case .removed: retry(step, of: request)
         case .unknown where step.ticket != nil && !isOverdue:
             step.ticket?.wasLost = true
             retry(step, of: request)
-        // Only the operator can raise the level, so a repeat would only delay the error.
-        case .oldLevel
-        where error == .oldLevel(needing: .latest)
-            && host.level(of: node.group(ofSlot: step.operation.slot)) < .latest:
-            finish(step, of: request, with: result)
-        // The group has receipts, but a new leader may not have applied that level yet.
-        case .oldLevel where step.ticket != nil && !isOverdue: retry(step, of: request)
+        // The group has the level, but a new leader may not have applied it yet.
+        case .oldLevel(let needed)
+        where step.ticket != nil && !isOverdue
+            && host.level(of: node.group(ofSlot: step.operation.slot)).has(needed):
+            retry(step, of: request)
         case .unknown, .oldLevel, .unavailable, .refused: finish(step, of: request, with: result)
         }
     }

@@ -243,9 +243,10 @@ package final class Dispatcher {
                 return end(step, of: request, with: result.reply)
             }
             postponeToConfirm(step, of: request)
-        case .failed(.oldLevel, .oldLevel(needing: .fourth))
-        where state.isForwarder && host.hasMember(below: .fourth):
-            fail(step, of: request, .oldLevel, .finalOldLevel)
+        // Only writes with receipts are repeated.
+        case .failed(.oldLevel(let needed), _)
+        where state.isForwarder && needed > .receipts && host.hasMember(below: needed):
+            fail(step, of: request, .oldLevel(needed: needed), .finalOldLevel(needing: needed))
         case .failed(let failure, let error): fail(step, of: request, failure, error)
         }
     }
@@ -256,7 +257,7 @@ package final class Dispatcher {
         _ failure: StepResult.Failure,
         _ error: ErrorReply
     ) {
-        if [.noLeader, .unavailable, .unknown].contains(failure), let outage = outageStart {
+        if [.noLeader, .removed, .unavailable, .unknown].contains(failure), let outage = outageStart {
             if failure == .noLeader, !wasOpen(before: outage), !node.isOverdue(since: step.tick) {
                 return retry(step, of: request)
             }

@@ -107,7 +107,7 @@ package final class GroupRequests {
         case .validate(let validate, _):
             submit(.validate(validate), for: request, to: &replica, into: &effects)
         case .script:
-            if replica.isLeader, replica.machine.level.hasRedisCommands { return .script }
+            if replica.isLeader, replica.machine.level.has(.redisCommands) { return .script }
             // A script waits for a leader, and for its state, as a read does.
             submit(.read, for: request, to: &replica, into: &effects)
         case .readKeys, .readTransaction, .read, .readSessions, .readGroup, .backup:
@@ -371,7 +371,7 @@ package final class GroupRequests {
                     advice: ". End sessions, or raise the limit on every node"
                 )
             )
-        case .levelTooLow(let needed): .failed(.oldLevel, .oldLevel(needing: needed))
+        case .levelTooLow(let needed): .oldLevel(needing: needed)
         case .levelUnsupported(let nodes):
             .failed(
                 .refused,

@@ -49,7 +49,7 @@ package struct GrowthLimit: Equatable, Sendable {
 extension StateMachine {
     /// Returns the quota against which a command counts.
     package func quota(of command: Command, among quotas: [Quota]) -> Quota? {
-        guard level >= .fourth else { return nil }
+        guard level.has(.applications) else { return nil }
         if let database = command.calls.first?.database {
             return quotas.first { $0.scope.databases.contains(database) }
         }

@@ -97,11 +97,11 @@ extension Command {
 
     /// The lowest level at which the command can be logged.
     package var level: ClusterLevel {
-        guard application ?? .default == .default else { return .fourth }
+        guard application ?? .default == .default else { return .applications }
         return switch self {
         case .raiseLevel(let level): level
         case .audited(let command, by: _): command.level
-        case .forwarded(let command, _): max(.third, command.level)
+        case .forwarded(let command, _): max(.receipts, command.level)
         case .call(let call): call.command.level
         case .transaction(let transaction), .script(let transaction, _): transaction.level
         case .create(let create): create.level
@@ -109,14 +109,20 @@ extension Command {
         case .revoke(let revoke): revoke.level
         case .setPolicy(let policy): policy.level
         case .refresh(let refresh): refresh.level
-        case .user(.password), .firstUse, .handOver, .adopt, .changeSubject, .keepTogether: .third
-        case .bind, .limited, .sessionKeys, .trim, .visit, .forget, .applications, .endApplication,
-            .user(.addTo), .user(.move):
-            .fourth
-        case .report(let events)
-        where events.contains { $0.kind == .backupTaken || $0.kind == .applicationEmptied }:
-            .fourth
-        case .user, .report: .second
+        case .user(.password): .twoPasswords
+        case .firstUse, .handOver, .adopt, .changeSubject: .refreshTokens
+        case .keepTogether: .redisCommands
+        case .bind: .gatewayTokens
+        case .limited, .trim: .prices
+        case .sessionKeys: .sessionKeys
+        case .visit: .places
+        case .forget: .histories
+        case .applications, .endApplication, .user(.addTo), .user(.move): .applications
+        case .report(let events) where events.contains { $0.kind == .backupTaken }: .backupRecords
+        case .report(let events) where events.contains { $0.kind == .applicationEmptied }:
+            .applications
+        case .report: .auditEvents
+        case .user: .users
         case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
             .first

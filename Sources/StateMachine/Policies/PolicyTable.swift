@@ -75,7 +75,7 @@ struct PolicyTable: Equatable, Sendable {
     /// because ending its sessions needs a record and must always work.
     private func canAdd(_ name: ArraySlice<UInt8>, at level: ClusterLevel) -> Bool {
         // The first release counts `default`, and may apply the same entry or read the snapshot.
-        guard level > .first else { return all.count < Limits.policies }
+        guard level.has(.freeDefaultPolicy) else { return all.count < Limits.policies }
         let defaultName = SessionPolicy.builtIn.name
         if name == defaultName { return true }
         return all.count(where: { $0.policy.name != defaultName }) < Limits.policies

@@ -80,7 +80,7 @@ extension EndPolicy {
 
 extension SessionPolicy {
     var level: ClusterLevel {
-        countsOwnSessions || hasPlaces ? .fourth : idLifetime == nil ? .first : .third
+        countsOwnSessions || hasPlaces ? .places : idLifetime == nil ? .first : .refreshTokens
     }
 
     /// Whether this policy supersedes `other`. Equal revisions are ordered by their encoded bytes,

@@ -60,7 +60,7 @@ extension StateMachine {
         guard let first = sweep else { return }
         let end = min(Int(first) + Limits.sweepStepsPerEntry, records.slots)
         // Rotations below level 3 have left their secrets; the step to that level starts a sweep.
-        let isErasing = level >= .third
+        let isErasing = level.has(.erasedSecrets)
         for slot in Int(first)..<max(end, Int(first)) {
             applyPolicy(to: RecordID(slot))
             if isErasing { scheduleErasure(in: RecordID(slot)) }

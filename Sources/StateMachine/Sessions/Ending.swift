@@ -50,7 +50,7 @@ extension StateMachine {
         let tombstone = SessionLayout.tombstone(of: payload, ending, at: endedAt)
         replaceRecord(record, with: tombstone, deadline: deadline)
         switch ending {
-        case .rotated, .handedOver: if level >= .third { scheduleErasure(in: record) }
+        case .rotated, .handedOver: if level.has(.erasedSecrets) { scheduleErasure(in: record) }
         case .expired, .revoked: break
         }
     }

@@ -38,7 +38,9 @@ extension StateMachine {
         let tombstone = TombstoneView(payload: records.payload(record))
         var (link, tail) = tombstone.ending
         var erasesAt = deadline
-        if level >= .third, let link, !link.sealedSecret.isEmpty { erasesAt = link.graceEndsAt }
+        if level.has(.erasedSecrets), let link, !link.sealedSecret.isEmpty {
+            erasesAt = link.graceEndsAt
+        }
         if tail.guest != nil { erasesAt = tombstone.endedAt.advanced(by: Limits.retryWindow) }
         if erasesAt <= time {
             link?.sealedSecret = []

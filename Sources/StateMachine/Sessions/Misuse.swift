@@ -99,7 +99,7 @@ extension StateMachine {
         (event.owner, event.ip) = (EventOwner(tombstone.application), misuse.ip)
         let live = tombstone.link == nil ? nil : liveSession(of: misuse.handle)
         if let live { event.subject = SessionView(payload: records.payload(live)).subject }
-        if live == nil, level >= .fourth { event.subject = events.subject(of: tombstone) }
+        if live == nil, level.has(.histories) { event.subject = events.subject(of: tombstone) }
         events.append(event)
         guard let live, policy(of: SessionView(payload: records.payload(live))).reuse == .end
         else { return }

@@ -173,7 +173,7 @@ extension StateMachine {
             return .refused(refusal)
         }
         let isChainFull = old.rotations == Limits.rotations
-        guard !isChainFull || level >= .third else { return .refused(.rotationLimitReached) }
+        guard !isChainFull || level.has(.unlimitedRotations) else { return .refused(.rotationLimitReached) }
         var view = successor(of: old, by: rotate)
         // A new address, user agent or list of methods may push the session over its size limit.
         guard view.bytes <= Limits.sessionBytes else { return .refused(.tooLarge) }

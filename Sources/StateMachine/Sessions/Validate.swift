@@ -78,7 +78,7 @@ extension StateMachine {
         let followUp = followUp(tombstone, request, now)
         // Nodes below level 3 would pass the doubt on to their clients.
         if case .logMisuse = followUp, request.isTentative, tombstone.end == .rotated,
-            level >= .third
+            level.has(.refreshTokens)
         {
             return Validation(status: tombstone.status, followUp: .answer, isUnconfirmed: true)
         }

@@ -24,7 +24,7 @@ struct FailoverTests {
                     let client = try RawClient(port: cluster.clusterPort(of: name))
                     client.send(command: ["HOLDFAST", "UPGRADE", "STATUS"])
                     client.finishSending()
-                    return client.all().contains("level\r\n:4")
+                    return client.all().contains("level\r\n:5")
                 }
             }
             var victim = ""

@@ -145,7 +145,7 @@ struct BoundCookiesTests {
         )
         let frame = RequestFrame(arguments: [[UInt8]].words("SESSION", "CREATE", "a", "CHALLENGE"))
         guard case .keyed(let step) = try reader.read(frame) else { throw ErrorReply.syntax }
-        let result = StepResult(leaderReply: RESPValue(.syntax), to: step) { .third }
+        let result = StepResult(leaderReply: RESPValue(.syntax), to: step)
         #expect(result.reply.asError?.code == "OLDLEVEL")
     }
 

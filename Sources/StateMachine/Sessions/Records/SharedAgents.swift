@@ -163,7 +163,7 @@ extension StateMachine {
 
     /// Counts a new session's use of its agent. Returns `nil` if the session must store the text.
     mutating func retainAgent(_ text: ArraySlice<UInt8>) -> AgentReference? {
-        level >= .fourth ? agents.retain(text, in: &keyspace) : nil
+        level.has(.sharedAgents) ? agents.retain(text, in: &keyspace) : nil
     }
 
     /// Counts a reissued session's use of its agent, and returns the record to store. Call this
