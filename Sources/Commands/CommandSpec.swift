@@ -58,6 +58,8 @@ package struct CommandRow: Sendable {
         package static var pings: Traits { Traits(rawValue: 4) }
         /// It validates an id, and needs no step for that (`Lookup`).
         static var looksUpSession: Traits { Traits(rawValue: 8) }
+        /// The gateway runs it for a presented token, and so for a proxy that may only validate.
+        package static var servesGateway: Traits { Traits(rawValue: 16) }
     }
 
     package private(set) var traits: Traits = []

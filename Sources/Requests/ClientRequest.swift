@@ -33,8 +33,7 @@ package final class ClientRequest {
     let lookup: Lookup?
     /// The frame as received, for forwarding.
     package let frame: RequestFrame
-    package let access: Access
-    let scope: CommandScope
+    package let demand: Demand
     /// The command's index in the command table.
     package let command: Int
     package let arrival: Instant
@@ -76,14 +75,12 @@ package final class ClientRequest {
         tick: Int,
         at arrival: Instant
     ) {
-        var access = command.access
         switch operation {
         case .keyed(let keyed):
             rule = .init(isWrite: keyed.isWrite, isExclusive: false, slot: keyed.slot)
             rule.isMessage = command.handling == .message
             kind = rule.isWrite ? .write : .read
         case .multiGroup(let operation):
-            access = operation.stricterAccess ?? access
             rule = .init(isWrite: operation.isWrite, isExclusive: true)
             kind = rule.isWrite ? .write : .read
         case .local:
@@ -91,7 +88,7 @@ package final class ClientRequest {
             kind = .local
         }
         slot = rule.slot
-        (self.access, scope) = (access, command.scope)
+        demand = Demand(command, operation)
         lookup = nil
         self.operation = operation
         self.frame = frame
@@ -108,8 +105,8 @@ package final class ClientRequest {
         at arrival: Instant
     ) {
         rule = .init(isWrite: false, isExclusive: false, slot: lookup.slot)
-        (kind, slot, access, operation) = (.read, lookup.slot, command.access, nil)
-        (self.lookup, scope) = (lookup, command.scope)
+        (kind, slot, operation) = (.read, lookup.slot, nil)
+        (self.lookup, demand) = (lookup, Demand(command))
         (self.frame, self.command, self.tick, self.arrival) = (frame, command.number, tick, arrival)
     }
 

@@ -15,20 +15,6 @@ package import RaftCore
 package import Routing
 package import StateMachine
 
-/// Whether clients must log in.
-package enum LoginRule: Sendable {
-    /// There are no users, and every client is served.
-    case notNeeded
-    /// There are no users yet, and only clients on this host are served.
-    case neededUnlessLocal
-    /// There are users, so clients must log in.
-    case needed
-    /// The node was removed from the cluster, so its list of users is no longer updated.
-    case removed
-    /// The node has just started, or is joining: its list of users may be outdated.
-    case unknown
-}
-
 /// What the clients of one reactor share. The reactor keeps it up to date.
 package final class NodeView {
     package let groupCount: Int
@@ -53,7 +39,7 @@ package final class NodeView {
     package private(set) var quotas: [Quota] = []
     /// `limits.expire-slack`, in milliseconds.
     package var expireSlack = 0
-    package var loginRule = LoginRule.unknown
+    package var access = AccessPolicy(.starting, .users)
     /// Whether database 0 is together; `nil` until that is known.
     package var isTogether: Bool?
     /// Whether groups are on chosen nodes, as of the last tick.
@@ -141,9 +127,6 @@ package protocol RequestHost: AnyObject {
     func level(of group: GroupID) -> ClusterLevel
     /// Whether a connected member runs a release that does not support `level`.
     func hasMember(below level: ClusterLevel) -> Bool
-    /// Whether the node has the secret keys by which nodes recognize each other.
-    var hasClusterKeys: Bool { get }
-    var hasUsers: Bool { get }
     var scriptSources: any ScriptSources { get }
     func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int
 

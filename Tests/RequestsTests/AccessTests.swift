@@ -13,12 +13,13 @@ import Testing
 @Suite("Access")
 struct AccessTests {
     private static let callers = [
-        "remote", "local", "named", "check", "app", "shop", "monitor", "operator", "keys", "ex-node",
+        "remote", "local", "named", "check", "app", "shop", "monitor", "operator", "keys",
+        "ex-node",
     ]
     private static let situations = [
-        ("member", "first keyless open protected users apps"),
-        ("starting", "keyless open protected apps"), ("removed", "keyless open protected apps"),
-        ("leaving", "open protected apps"),
+        (NodeStage.member, "first keyless open protected users apps"),
+        (.starting, "keyless open protected apps"), (.removed, "keyless open protected apps"),
+        (.leaving, "open protected apps"),
     ].flatMap { stage, clusters in clusters.split(separator: " ").map { (stage, String($0)) } }
 
     /// The requests whose arguments matter. Any other row gets a 1 for each value.
@@ -88,6 +89,28 @@ struct AccessTests {
         #expect(try table.difference(from: "Tests/RequestsTests/access.txt") == nil)
     }
 
+    @Test(
+        "a proxy runs only the gateway's commands, and only at the gateway",
+        arguments: [Principal.Proof.trustedProxy, .user(.check)]
+    )
+    func gateway(proof: Principal.Proof) {
+        var policy = AccessPolicy(.member, .users)
+        policy.hasKeys = true
+        func admitted(at port: ClientPort) -> [String] {
+            CommandTable.all.flatMap { [$0] + $0.leaves }.filter {
+                ![.anyone, .user].contains($0.access)
+                    && policy.denial(of: Demand($0), for: Principal(proof, at: port, isLocal: true))
+                        == nil
+            }.map(\.name).sorted()
+        }
+        #expect(admitted(at: .http) == ["alive", "validate"])
+        #expect(
+            admitted(at: .gateway) == [
+                "alive", "bind", "genuine", "refresh", "revoke", "rotate", "validate",
+            ]
+        )
+    }
+
     private func rows(_ ask: (ClientState) throws -> String) rethrows -> [[String]] {
         let ports = try [ClientPort.cluster, .standalone].map { port in
             try zip(Self.situations, hosts).map { situation, host in
@@ -112,8 +135,8 @@ struct AccessTests {
     ) throws -> String {
         let request: ClientRequest
         switch (client.admit(frame, readAt: 0, now: .zero) { _, _ in .null }, standIn) {
-        case (.refuse(let reason, _), _) where standIn == nil || word(for: reason.error) == "port":
-            return word(for: reason.error)
+        case (.refuse(let reason, _), _) where standIn == nil || word(for: reason) == "port":
+            return word(for: reason)
         case (_, let command?):
             let operation = try client.reader.read(RequestFrame("SESSION RENEW id"))
             request = ClientRequest(operation, frame, command, tick: 0, at: .zero)
@@ -124,26 +147,22 @@ struct AccessTests {
         dispatcher.pipeline.append(request)
         let wait = dispatcher.waitsForUsers ? "~" : ""
         guard case .refused(let reason) = client.start(request) else { return wait + "yes" }
-        return wait + word(for: reason.error)
+        return wait + word(for: reason)
     }
 
     private static func word(for error: ErrorReply) -> String {
         causes.first { error.text.contains($0.key) }?.value ?? error.text
     }
 
-    private static func host(stage: String, cluster: String) throws -> IdleHost {
+    private static func host(stage: NodeStage, cluster: String) throws -> IdleHost {
         let host = IdleHost()
         host.level = cluster == "first" ? .first : .latest
         if cluster == "apps" { _ = try host.view.applications.apply(.add(.init(name: "shop"))) }
-        host.hasClusterKeys = !["first", "keyless"].contains(cluster)
-        host.hasUsers = ["users", "apps"].contains(cluster)
-        host.view.isPlaced = stage == "leaving"
-        host.view.loginRule =
-            switch stage {
-            case "starting": .unknown
-            case "removed", "leaving": .removed
-            default: host.hasUsers ? .needed : cluster == "protected" ? .neededUnlessLocal : .notNeeded
-            }
+        let modes: [String: LoginMode] = ["users": .users, "apps": .users, "protected": .localOnly]
+        host.view.access = AccessPolicy(stage, modes[cluster] ?? .open)
+        host.view.access.hasKeys = !["first", "keyless"].contains(cluster)
+        host.view.access.hasApplications = cluster == "apps"
+        host.view.access.isAuditing = cluster != "first"
         return host
     }
 
@@ -153,9 +172,8 @@ struct AccessTests {
         _ cluster: String,
         _ host: IdleHost
     ) -> ClientState? {
-        var origin = ClientOrigin(port: port)
-        origin.isLocal = caller == "local"
-        let client = ClientState(origin, host.view, host)
+        let anonymous = Principal(.anonymous, at: port, isLocal: caller == "local")
+        let client = ClientState(anonymous, ClientOrigin(), host.view, host)
         switch caller {
         case "remote", "local": break
         case "named":
@@ -163,14 +181,12 @@ struct AccessTests {
             client.greeted(as: client.name)
         case "keys", "ex-node":
             guard !["first", "keyless"].contains(cluster) else { return nil }
-            client.identity = .cluster
-            client.isFromRemovedNode = caller == "ex-node"
+            client.logInWithKeys(isRemovedNode: caller == "ex-node")
         default:
             guard cluster == "apps" || cluster == "users" && caller != "shop" else { return nil }
             var user = User(name: [97], role: UserRole(name: caller) ?? .app, verifier: [])
             user.application = host.view.applications.id(named: caller.utf8) ?? .default
-            client.identity = .user(user)
-            client.enter(user.application)
+            client.logIn(as: user)
         }
         return client
     }

@@ -27,8 +27,6 @@ final class IdleHost: RequestHost {
     var level = ClusterLevel.latest
     var oldestRelease = ClusterLevel.latest
     var auditedCount = 0
-    var hasClusterKeys = false
-    var hasUsers = false
 
     let now = Instant.zero
     let timeOfDay = MachineTime.zero

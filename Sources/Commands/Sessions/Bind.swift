@@ -15,7 +15,7 @@ extension CommandTable {
             .session,
             RequestReader.bind,
             absent: .unknownSession
-        )
+        ).with(.servesGateway)
     ]
 }
 

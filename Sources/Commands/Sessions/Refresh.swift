@@ -20,7 +20,7 @@ extension CommandTable {
             .session,
             RequestReader.refresh,
             absent: .unknownSession
-        )
+        ).with(.servesGateway)
     ]
 
     static let genuine: [CommandRow] = [
@@ -31,7 +31,7 @@ extension CommandTable {
             .sessions,
             .session,
             RequestReader.genuine
-        )
+        ).with(.servesGateway)
     ]
 }
 

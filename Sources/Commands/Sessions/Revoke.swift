@@ -15,7 +15,7 @@ extension CommandTable {
             .session,
             RequestReader.revoke,
             absent: .integer(0)
-        ),
+        ).with(.servesGateway),
         .init(
             "SESSION REVOKEALL subject [EXCEPT <id|handle|token>] [REASON text] [BY actor]",
             "Ends all sessions of a subject.",

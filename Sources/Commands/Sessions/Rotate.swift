@@ -19,7 +19,7 @@ extension CommandTable {
             .session,
             RequestReader.rotate,
             absent: .unknownSession
-        )
+        ).with(.servesGateway)
     ]
 }
 

@@ -70,12 +70,13 @@ final class ClientConnection: DispatchClient, TurnTaker {
         self.reactor = reactor
         self.channel = channel
         socket = channel.pipeline.syncOperations
-        var origin = ClientOrigin(port: port)
+        var origin = ClientOrigin()
         origin.address = channel.remoteAddress?.ipAddress ?? ""
-        origin.isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", origin.address)
+        let isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", origin.address)
         origin.mayUseSentinels = port == .standalone && reactor.node.localNode.sentinelPort != nil
         origin.openedAt = MonotonicClock.now()
-        state = ClientState(origin, reactor.view, reactor)
+        let principal = Principal(.anonymous, at: port, isLocal: isLocal)
+        state = ClientState(principal, origin, reactor.view, reactor)
         dispatcher = Dispatcher(state, bounds: reactor.limits.forPipeline)
         pipeline = dispatcher.pipeline
         parser = RequestParser(limits: reactor.limits.forParser)
@@ -223,8 +224,8 @@ final class ClientConnection: DispatchClient, TurnTaker {
         case .request(let frame): return admit(frame, readAt: reactor.ticks, now: now)
         case .tooLarge(let text):
             state.transaction.fail()
-            refuse(.invalid(ErrorReply(text)))
-        case .protocolError(let text): refuse(.invalid(ErrorReply(text)), closes: true)
+            refuse(ErrorReply(text))
+        case .protocolError(let text): refuse(ErrorReply(text), closes: true)
         case .webRequest:
             reactor.reportWebRequest(from: channel.remoteAddress)
             close()
@@ -256,16 +257,16 @@ final class ClientConnection: DispatchClient, TurnTaker {
         guard parser.bufferedBytes > Limits.beforeLoginBytesMax, state.isBeforeLogin else {
             return false
         }
-        if reactor.view.loginRule == .unknown, !reactor.view.isOverdue(since: tick) {
+        if reactor.view.access.stage == .starting, !reactor.view.isOverdue(since: tick) {
             hold = .users(since: tick)
             return false
         }
-        return parser.skipIncompleteRequest(error: state.refuseBeforeLogin().error.text)
+        return parser.skipIncompleteRequest(error: state.refuseBeforeLogin().text)
     }
 
     func tick() {
         // What waits for the node must be checked again.
-        if reactor.view.loginRule == .unknown || hold != nil { serveLater() }
+        if reactor.view.access.stage == .starting || hold != nil { serveLater() }
         if output.hasBacklog { countMemory() }
         guard isShortOfMemory else { return }
         if pipeline.running(pipeline.front) != nil {
@@ -289,10 +290,10 @@ final class ClientConnection: DispatchClient, TurnTaker {
     // MARK: Replies
 
     /// Answers a request with an error, after the replies to earlier requests.
-    func refuse(_ reason: RefusalReason, closes: Bool = false) {
+    func refuse(_ reason: ErrorReply, closes: Bool = false) {
         if reason == .tooManyClients { reactor.node.board.refuse() }
-        if !state.isFromNode { reactor.meter.recordError(reason.error.code) }
-        answerInOrder(RESPValue(reason.error))
+        if !state.isFromNode { reactor.meter.recordError(reason.code) }
+        answerInOrder(RESPValue(reason))
         if closes { closeWhenDone() }
     }
 
@@ -428,7 +429,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     private func close(with error: ErrorReply) {
         // With replies outstanding, the client would take the error for one of them.
         if pipeline.isEmpty, output.unsentBytes == 0 {
-            refuse(.invalid(error))
+            refuse(error)
             flush()
         } else if !state.isFromNode {
             reactor.meter.recordError(error.code)
@@ -467,7 +468,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
         reactor.topicChanges.dropChange(of: id)
         Subscriber(self).endAll {}
         // Only now: many clients, nodes among them, log in only after a reply with NOAUTH.
-        if state.hasMissedLogin, state.isAnonymous {
+        if state.hasMissedLogin, state.principal.isAnonymous {
             reactor.node.reports.record(.commandRefused, from: state.origin.address.utf8)
         }
     }

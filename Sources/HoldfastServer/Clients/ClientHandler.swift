@@ -3,6 +3,7 @@
 // sends without reading, its own socket fills up, not the memory of this node.
 
 import ClusterConfig
+import HoldfastWire
 import Logging
 import NIOCore
 import Requests

@@ -2,7 +2,7 @@
 // a `Dispatcher` of its own, so it is forwarded, repeated and measured like a request at the
 // standalone port. Calls do not wait for each other.
 //
-// Calls have the rights of a node: the caller checks who may make them.
+// A call has the rights of its sender, so a route that checks too little is still refused.
 
 import ClusterConfig
 import ClusterStatus
@@ -28,7 +28,7 @@ final class LocalClient: Sendable {
         _ arguments: [[UInt8]],
         within limit: Duration,
         for exchange: HttpExchange? = nil,
-        as sender: HttpSender = HttpSender(),
+        as sender: HttpSender,
         inOwnTurn: Bool = false,
         done: @escaping @Sendable (LocalCall.Outcome) -> Void
     ) {
@@ -44,7 +44,7 @@ final class LocalClient: Sendable {
     }
 
     /// Runs a command, and returns its reply; throws if there is none within `limit`.
-    func send(_ arguments: [String], within limit: Duration, as sender: HttpSender = HttpSender())
+    func send(_ arguments: [String], within limit: Duration, as sender: HttpSender)
         async throws(ProbeError) -> RESPValue
     {
         let outcome: LocalCall.Outcome = await withCheckedContinuation { result in
@@ -68,6 +68,7 @@ final class LocalCall: DispatchClient, TurnTaker {
     typealias Outcome = Result<RESPValue, ProbeError>
 
     static let stopping = ProbeError(description: "the node is stopping")
+    private static let needsConnection = RESPValue.error("ERR this command needs a connection")
 
     private let reactor: Reactor
     private let dispatcher: Dispatcher
@@ -95,8 +96,7 @@ final class LocalCall: DispatchClient, TurnTaker {
         self.done = done
         self.reactor = reactor
         deadline = .now() + TimeAmount(limit)
-        let state = ClientState(ClientOrigin(port: .standalone), reactor.view, reactor)
-        state.identity = .cluster
+        let state = ClientState(sender.principal, ClientOrigin(), reactor.view, reactor)
         state.enter(sender.application)
         activity.http = sender
         dispatcher = Dispatcher(state, bounds: reactor.limits.forPipeline)
@@ -124,24 +124,17 @@ final class LocalCall: DispatchClient, TurnTaker {
             if reply == .unknownSession { reactor.statistics.recordMalformedID(request.frame) }
             answer(request, with: reply)
         case .local(_, let request):
-            answer(request, with: .error("ERR this command needs a connection"))
+            answer(request, with: Self.needsConnection)
         }
         return dispatcher.hasUnsubmittedSteps
     }
 
     private func admit(_ frame: RequestFrame, at now: Instant) {
         let request: ClientRequest
-        do {
-            let reader = dispatcher.state.reader
-            let command = try reader.command(frame)
-            if let lookup = reader.lookup(frame, of: command) {
-                request = ClientRequest(lookup, frame, command, tick: reactor.ticks, at: arrival)
-            } else {
-                let operation = try reader.read(frame, of: command)
-                request = ClientRequest(operation, frame, command, tick: reactor.ticks, at: arrival)
-            }
-        } catch {
-            return end(.success(RESPValue(error)))
+        switch dispatcher.state.admit(frame, readAt: reactor.ticks, now: arrival, localReply: { _, _ in .null }) {
+        case .run(let admitted): request = admitted
+        case .refuse(let error, _): return end(.success(RESPValue(error)))
+        case .queued, .hold: return end(.success(Self.needsConnection))
         }
         self.request = request
         dispatcher.pipeline.append(request)
@@ -199,9 +192,9 @@ final class LocalCall: DispatchClient, TurnTaker {
 
     private func measure(_ reply: RESPValue) {
         // The health checks and the dashboard of this node read the policies.
-        guard let request, request.access != .monitor else { return }
+        guard let request, request.demand.access != .monitor else { return }
         // No client has asked for a node's own commands, such as the dashboard's reads of events.
-        guard request.access != .node || caller != nil else { return }
+        guard request.demand.access != .node || caller != nil else { return }
         reactor.statistics.record(
             request,
             reply,

@@ -17,7 +17,7 @@ struct NodeCommands {
     var reactor: Reactor { connection.reactor }
     var client: ClientState { connection.state }
     var target: ReplyTarget { connection.dispatcher.target(of: request) }
-    private var port: ClientPort { client.origin.port }
+    private var port: ClientPort { client.principal.port }
 
     init(_ connection: ClientConnection, _ request: ClientRequest) {
         self.connection = connection

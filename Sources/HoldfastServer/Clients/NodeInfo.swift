@@ -32,7 +32,7 @@ struct NodeInfo {
 
     init(_ node: NodeContext, for client: ClientState) {
         self.node = node
-        port = client.origin.port
+        port = client.principal.port
         confinement = client.isConfined ? client.reader.application : nil
         isMonitor = client.has(.monitor)
         isStranger = client.isStranger

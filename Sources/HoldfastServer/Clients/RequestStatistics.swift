@@ -53,7 +53,7 @@ final class RequestStatistics {
     ) {
         let error = reply.asError.map { request.errorLabel ?? $0.code }
         activity.last = (request.command, request.arrival)
-        let isLogin = request.access == .anyone
+        let isLogin = request.demand.access == .anyone
         // A wrong password always counts, whatever the client calls itself.
         if client.isFromNode || isLogin && request.operation?.isClusterLogin == true,
             error != "WRONGPASS"
@@ -171,7 +171,7 @@ final class RequestStatistics {
 private let anonymousName = Array("default".utf8)
 
 extension ClientState {
-    var shownUser: [UInt8] { isAnonymous ? anonymousName : userName }
+    var shownUser: [UInt8] { principal.isAnonymous ? anonymousName : userName }
 }
 
 extension Operation {

@@ -1,17 +1,43 @@
-// Answers the HTTP requests of the dashboard and of monitors.
-//
-//     path                             required access, if the cluster has users
-//     /dashboard.js, /dashboard.css    none
-//     /, /status, /cluster, /metrics   monitor; during startup anybody gets a minimal /metrics
-//     /dashboard/events                admin: events name subjects and addresses
-//     /dashboard/...                   monitor
-//     /sessions/...                    admin
+// Answers the HTTP requests of the dashboard, of monitors and of health checks.
 
 import Bytes
 import ClusterStatus
 import Commands
 import HoldfastWire
 import StateMachine
+
+enum Page: String, CaseIterable {
+    case liveness = "/livez"
+    case readiness = "/readyz"
+    case proxyReadiness = "/auth/ready"
+    case script = "/dashboard.js"
+    case style = "/dashboard.css"
+    case dashboard = "/"
+    case metrics = "/metrics"
+    case status = "/status"
+    case cluster = "/cluster"
+    case viewer = "/dashboard/viewer"
+    case history = "/dashboard/history"
+    case policies = "/dashboard/policies"
+    case applications = "/dashboard/apps"
+    case events = "/dashboard/events"
+    case listSessions = "/sessions/list"
+    case sessionHistory = "/sessions/history"
+    case endSession = "/sessions/end"
+    case endSessions = "/sessions/end-all"
+
+    /// Events and sessions name subjects and addresses.
+    fileprivate var access: Access {
+        switch self {
+        case .dashboard, .metrics, .status, .cluster, .viewer, .history, .policies, .applications:
+            .monitor
+        default: .admin
+        }
+    }
+
+    /// Whether it takes a POST, whose body is a subject or a handle.
+    fileprivate var hasBody: Bool { rawValue.hasPrefix("/sessions/") }
+}
 
 struct DashboardRoutes {
     private static let notFound = HttpReply(.notFound, "no such page\n")
@@ -21,52 +47,76 @@ struct DashboardRoutes {
     init(_ server: HttpServer) { self.server = server }
 
     func reply(to request: HttpRequest) async -> HttpReply {
-        switch request.path {
-        case "/metrics", "/status", "/cluster", "/", "/dashboard.js", "/dashboard.css",
-            "/dashboard/viewer", "/dashboard/history", "/dashboard/policies", "/dashboard/events",
-            "/dashboard/apps":
-            if let refusal = request.refusal(unless: ["GET", "HEAD"]) { return refusal }
-            return await serveMonitoring(request)
-        case "/sessions/list", "/sessions/history", "/sessions/end", "/sessions/end-all":
-            if let refusal = request.refusal(unless: ["POST"]) { return refusal }
-            return await manageSessions(request)
-        default: return Self.notFound
+        guard let page = Page(rawValue: request.path) else { return Self.notFound }
+        if let refusal = request.refusal(unless: page.hasBody ? ["POST"] : ["GET", "HEAD"]) {
+            return refusal
         }
-    }
-
-    private func serveMonitoring(_ request: HttpRequest) async -> HttpReply {
-        switch request.path {
-        // These files need no login: they are part of the published source.
-        case "/dashboard.js": return Dashboard.script
-        case "/dashboard.css": return Dashboard.style
-        default: break
+        if let reply = await replyWithoutLogin(for: page) { return reply }
+        // Prevents cross-site request forgery: no page of another origin can send this header.
+        if page.hasBody,
+            request.headers["X-Holdfast"].first?.elementsEqual("dashboard".utf8) != true
+        {
+            return HttpReply(.forbidden, "the header 'X-Holdfast: dashboard' is missing\n")
         }
         guard let observed = server.node else {
-            return request.path == "/metrics"
+            return page == .metrics
                 ? HttpReply(Metrics.starting, type: Metrics.type)
                 : HttpReply(.serviceUnavailable, "starting: the node reads its data\n")
         }
-        let node = observed.context
-        let access: Access = request.path == "/dashboard/events" ? .admin : .monitor
-        let isOperator: Bool
-        switch await HttpLogin(node).check(request, access) {
-        case .refused(let reply): return reply
-        case .accepted(let sender): isOperator = sender.isUnrestricted
+        guard let body = page.hasBody ? String(validating: request.body, as: UTF8.self) : "" else {
+            return HttpReply(.badRequest, "the body is not UTF-8\n")
         }
-        switch request.path {
-        case "/metrics": return HttpReply(Metrics(of: node, server).text, type: Metrics.type)
-        case "/status": return json(node.report().json)
-        case "/cluster": return json(await observed.cluster.value().json)
-        case "/": return Dashboard.page
-        case "/dashboard/viewer": return json(node.viewerJSON(isOperator: isOperator))
-        case "/dashboard/history": return json(await node.historyJSON())
-        case "/dashboard/events":
-            return HttpReply(await observed.events.value(), type: "application/json")
-        case "/dashboard/apps":
-            return await run(["HOLDFAST", "APPS", "LIST"], at: observed, isWrite: false)
-        case "/dashboard/policies":
-            return await run(["HOLDFAST", "POLICY", "LIST"], at: observed, isWrite: false)
-        default: return Self.notFound
+        return switch await HttpLogin(observed.context).check(request, page.access) {
+        case .refused(let reply): reply
+        case .accepted(let sender): await serve(page, body, at: observed, to: sender)
+        }
+    }
+
+    private func replyWithoutLogin(for page: Page) async -> HttpReply? {
+        switch page {
+        case .liveness: Health(server.stage).liveness
+        case .readiness: await Health(server.stage).readiness { await $0.notReadyReason.value() }
+        case .proxyReadiness:
+            await Health(server.stage).readiness { await $0.cannotCheckReason.value() }
+        // These files are part of the published source.
+        case .script: Dashboard.script
+        case .style: Dashboard.style
+        default: nil
+        }
+    }
+
+    private func serve(
+        _ page: Page,
+        _ body: String,
+        at observed: ObservedNode,
+        to sender: HttpSender
+    ) async -> HttpReply {
+        func read(_ arguments: String...) async -> HttpReply {
+            await run(arguments, at: observed, as: sender, isWrite: false)
+        }
+        func end(by command: String) async -> HttpReply {
+            let name = sender.name.map { String(decoding: $0, as: UTF8.self) } ?? "dashboard"
+            let arguments = [
+                "SESSION", command, body, "REASON", "ended by an operator", "BY", name,
+            ]
+            return await run(arguments, at: observed, as: sender, isWrite: true)
+        }
+        let node = observed.context
+        return switch page {
+        case .liveness, .readiness, .proxyReadiness, .script, .style: Self.notFound
+        case .dashboard: Dashboard.page
+        case .metrics: HttpReply(Metrics(of: node, server).text, type: Metrics.type)
+        case .status: json(node.report().json)
+        case .cluster: json(await observed.cluster.value().json)
+        case .viewer: json(node.viewerJSON(isOperator: sender.user?.role.allows(.admin) != false))
+        case .history: json(await node.historyJSON())
+        case .policies: await read("HOLDFAST", "POLICY", "LIST")
+        case .applications: await read("HOLDFAST", "APPS", "LIST")
+        case .events: HttpReply(await observed.events.value(), type: "application/json")
+        case .listSessions: await read("SESSION", "LIST", body)
+        case .sessionHistory: await read("SESSION", "HISTORY", body)
+        case .endSession: await end(by: "REVOKE")
+        case .endSessions: await end(by: "REVOKEALL")
         }
     }
 
@@ -74,50 +124,11 @@ struct DashboardRoutes {
         HttpReply(value.encoded + "\n", type: "application/json")
     }
 
-    // MARK: Sessions
-
-    /// Lists or ends sessions, or returns their history. The body is a subject or a handle.
-    private func manageSessions(_ request: HttpRequest) async -> HttpReply {
-        // Prevents cross-site request forgery: no page of another origin can send this header.
-        guard request.headers["X-Holdfast"].first?.elementsEqual("dashboard".utf8) == true else {
-            return HttpReply(.forbidden, "the header 'X-Holdfast: dashboard' is missing\n")
-        }
-        guard let observed = server.node else {
-            return HttpReply(.serviceUnavailable, "starting\n")
-        }
-        guard let text = String(validating: request.body, as: UTF8.self) else {
-            return HttpReply(.badRequest, "the body is not UTF-8\n")
-        }
-        let sender: HttpSender
-        switch await HttpLogin(observed.context).check(request, .admin) {
-        case .refused(let reply): return reply
-        case .accepted(let accepted): sender = accepted
-        }
-        let name = sender.name.map { String(decoding: $0, as: UTF8.self) } ?? "dashboard"
-        let auditArguments = ["REASON", "ended by an operator", "BY", name]
-        let arguments: [String]
-        switch request.path {
-        case "/sessions/list":
-            return await run(["SESSION", "LIST", text], at: observed, as: sender, isWrite: false)
-        case "/sessions/history":
-            return await run(
-                ["SESSION", "HISTORY", text],
-                at: observed,
-                as: sender,
-                isWrite: false
-            )
-        case "/sessions/end": arguments = ["SESSION", "REVOKE", text] + auditArguments
-        case "/sessions/end-all": arguments = ["SESSION", "REVOKEALL", text] + auditArguments
-        default: return Self.notFound
-        }
-        return await run(arguments, at: observed, as: sender, isWrite: true)
-    }
-
     /// Runs a command, and returns its reply as JSON.
     private func run(
         _ arguments: [String],
         at observed: ObservedNode,
-        as sender: HttpSender = HttpSender(),
+        as sender: HttpSender,
         isWrite: Bool
     ) async
         -> HttpReply

@@ -1,10 +1,9 @@
 // Answers HTTP requests by path.
 //
 //     path                             required access, if the cluster has users
-//     /livez, /readyz, /auth/ready     none
 //     /auth/...                        checker; none for a trusted proxy
 //     /v1/...                          that of the command; see `ApiRoutes`
-//     all others                       see `DashboardRoutes`
+//     all others                       see `Page`
 //
 // `/apps/NAME` before `/auth/`, `/v1/` or `/sessions/` chooses an application. Trusted proxies and
 // operators need that; other users are in their own.
@@ -13,6 +12,7 @@ import Bytes
 import ClusterConfig
 import Commands
 import NIOCore
+import Requests
 
 /// A request that waits for its reply. Any thread may work on it.
 final class HttpExchange: Sendable {
@@ -53,28 +53,14 @@ final class HttpExchange: Sendable {
             let routes = TokenRoutes(route: route, exchange: self)
             return admitProxy(routes.run) { routes.answer(.later($0)) }
         }
-        Task { answer(await reply()) }
+        Task { answer(await DashboardRoutes(server).reply(to: request)) }
     }
+
+    static let checks = ["/auth/nginx", "/auth/forward", "/auth/envoy"]
 
     private static func isCheck(_ path: String) -> Bool {
-        switch path {
-        case "/auth/nginx", "/auth/forward", "/auth/envoy": true
         // Envoy appends the original request's path.
-        default: path.utf8.starts(with: "/auth/envoy/".utf8)
-        }
-    }
-
-    private func reply() async -> HttpReply {
-        guard ["/livez", "/readyz", "/auth/ready"].contains(request.path) else {
-            return await DashboardRoutes(server).reply(to: request)
-        }
-        if let refusal = request.refusal(unless: ["GET", "HEAD"]) { return refusal }
-        let health = Health(server.stage)
-        return switch request.path {
-        case "/livez": health.liveness
-        case "/readyz": await health.readiness { await $0.notReadyReason.value() }
-        default: await health.readiness { await $0.cannotCheckReason.value() }
-        }
+        checks.contains(path) || path.utf8.starts(with: "/auth/envoy/".utf8)
     }
 
     private func checkSession() {
@@ -99,16 +85,13 @@ final class HttpExchange: Sendable {
             gateway.placeHeader = nil
         }
         if gateway.trusts(ArraySlice(request.address.utf8)) {
-            var sender = HttpSender()
-            let problem =
-                if let name = request.application {
-                    sender.choose(name, at: observed.context)
-                } else {
-                    HttpLogin(observed.context).ambiguity(ofTrusted: request)
-                }
-            return problem.map(refuse) ?? serve(observed, gateway, sender)
+            return switch HttpLogin(observed.context).check(trusted: request) {
+            case .accepted(let sender): serve(observed, gateway, sender)
+            case .refused(let refusal): refuse(String(String(buffer: refusal.body).dropLast()))
+            }
         }
-        HttpLogin(observed.context).check(request, .checker, on: loop) { [self, gateway] decision in
+        HttpLogin(observed.context).check(request, .checker, at: .gateway, on: loop) {
+            [self, gateway] decision in
             switch decision {
             case .accepted(let sender):
                 LargeWork.run(if: request.mustLeaveLoop) { serve(observed, gateway, sender) }

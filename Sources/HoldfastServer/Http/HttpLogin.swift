@@ -1,13 +1,4 @@
-// Authorizes HTTP requests: the users of the cluster log in by basic authentication. A node without
-// a quorum uses the users that it knows, so that it can still be inspected.
-//
-//     the cluster has   accepted
-//     users             a user whose role allows the access
-//     no users          every client; in protected mode, only clients on the node's own host
-//
-// Just after startup, or after its removal, a node's list of users may be outdated. It then serves
-// only monitoring. If the list is empty, it also refuses remote clients: users may have been added
-// since.
+// Authenticates HTTP requests by basic authentication, and words the denials of `AccessPolicy`.
 
 import ClusterConfig
 import Commands
@@ -62,19 +53,29 @@ struct HttpLogin {
     func check(
         _ request: HttpRequest,
         _ access: Access,
+        at port: ClientPort = .http,
         from source: Source = .basic,
         on loop: any EventLoop,
         done: @escaping @Sendable (Decision) -> Void
     ) {
-        let (rule, hasUsers) = (node.users.rule, node.users.isLoginRequired)
-        let error = Self.outdatedUsersError(
-            rule: rule,
-            access: access,
-            isRemoteWithoutUsers: !hasUsers && !request.isLocal
-        )
-        if let error { return done(.refused(HttpReply(.serviceUnavailable, error + "\n"))) }
-        guard hasUsers else {
-            return done(checkWithoutUsers(request, access, rule))
+        let anonymous = Principal(.anonymous, at: port, isLocal: request.isLocal)
+        let policy = node.users.access
+        let denial = policy.denial(of: Demand(access), for: anonymous)
+        // Prevents DNS rebinding: a foreign page can make its own name resolve to this host, and
+        // then send the dashboard's requests.
+        if access == .admin, denial == nil || denial == .notLocal, !isForThisNode(request) {
+            return done(refusal(.forbidden, "open the page by the node's address"))
+        }
+        guard denial == .loginRequired else {
+            return done(
+                admit(
+                    HttpSender(anonymous),
+                    access,
+                    to: request.application,
+                    from: request.address,
+                    by: policy
+                )
+            )
         }
         let readings = Self.readings(of: request, from: source, node.users)
         guard !readings.isEmpty else { return done(challenge) }
@@ -82,29 +83,88 @@ struct HttpLogin {
             [address = request.address, application = request.application] outcome in
             switch outcome {
             case .accepted(let user):
-                done(refusal(of: user, address, access) ?? admit(HttpSender(user), to: application))
+                done(
+                    admit(
+                        HttpSender(anonymous, user),
+                        access,
+                        to: application,
+                        from: address,
+                        by: policy
+                    )
+                )
             case .refused:
                 node.recordDenial(.loginRefused, from: address)
                 done(challenge)
             case .tooMany:
-                done(.refused(HttpReply(.serviceUnavailable, "too many logins wait; try later\n")))
+                done(refusal(.serviceUnavailable, "too many logins wait; try later"))
             }
         }
     }
 
-    private func admit(_ sender: HttpSender, to application: String?) -> Decision {
-        var sender = sender
-        if let application, let problem = sender.choose(application, at: node) {
-            return .refused(HttpReply(.forbidden, problem + "\n"))
+    /// Decides about a proxy of `gateway.trusted-proxies`.
+    func check(trusted request: HttpRequest) -> Decision {
+        if request.application == nil, let problem = ambiguity(ofTrusted: request) {
+            return refusal(.serviceUnavailable, problem)
         }
-        return .accepted(sender)
+        let proxy = HttpSender(Principal(.trustedProxy, at: .gateway, isLocal: request.isLocal))
+        return admit(
+            proxy,
+            .checker,
+            to: request.application,
+            from: request.address,
+            by: node.users.access
+        )
+    }
+
+    private func admit(
+        _ sender: HttpSender,
+        _ access: Access,
+        to application: String?,
+        from address: String,
+        by policy: AccessPolicy
+    ) -> Decision {
+        var sender = sender
+        var denial = policy.denial(of: Demand(access), for: sender.principal)
+        if denial == nil, let name = application {
+            let id = node.users.applications.id(named: name.utf8)
+            denial = policy.denial(ofEntering: id, from: sender.application, for: sender.principal)
+            guard id != nil || denial != nil else {
+                return refusal(
+                    .forbidden,
+                    "there is no application '\(name)'; see 'holdfast apps list'"
+                )
+            }
+            sender.application = id ?? .default
+        }
+        guard let denial else { return .accepted(sender) }
+        if denial.isAudited {
+            node.recordDenial(.commandRefused, by: sender.name ?? [], from: address)
+        }
+        let text =
+            switch denial {
+            case .usersUnknown: Self.usersUnknown
+            case .removedNode: "this node was removed from the cluster; connect to another one"
+            case .notLocal:
+                "without users, only the node's own machine is served: 'holdfast users add'"
+            case .foreignApplication:
+                "the user does not belong to the application '\(application ?? "")'"
+            default: "the role '\(sender.user?.role.name ?? "")' does not allow this"
+            }
+        return refusal(
+            denial == .usersUnknown || denial == .removedNode ? .serviceUnavailable : .forbidden,
+            text
+        )
+    }
+
+    private func refusal(_ status: HttpStatus, _ text: String) -> Decision {
+        .refused(HttpReply(status, text + "\n"))
     }
 
     /// Returns the problem if a trusted proxy names an application's user instead of a path. Its
     /// check must not run in `default`. Nor may the login choose: it may be the browser's header.
-    func ambiguity(ofTrusted request: HttpRequest) -> String? {
+    private func ambiguity(ofTrusted request: HttpRequest) -> String? {
         guard request.headers["Authorization"].first != nil else { return nil }
-        let isStarting = node.users.rule == .unknown
+        let isStarting = node.users.access.stage == .starting
         guard isStarting || !node.users.applications.isSingle else { return nil }
         let readings = Self.readings(of: request, from: .basic, node.users)
         if isStarting, !readings.isEmpty { return Self.usersUnknown }
@@ -137,39 +197,6 @@ struct HttpLogin {
         checkInTurn(readings[...], users, on: loop, done)
     }
 
-    /// Returns the error if the request needs a current list of users and the node has none.
-    static func outdatedUsersError(
-        rule: LoginRule,
-        access: Access,
-        isRemoteWithoutUsers: Bool
-    ) -> String? {
-        guard access != .monitor || isRemoteWithoutUsers else { return nil }
-        switch rule {
-        case .notNeeded, .neededUnlessLocal, .needed: return nil
-        case .unknown: return usersUnknown
-        case .removed: return "this node was removed from the cluster; connect to another one"
-        }
-    }
-
-    private func checkWithoutUsers(_ request: HttpRequest, _ access: Access, _ rule: LoginRule)
-        -> Decision
-    {
-        // Prevents DNS rebinding: a foreign page can make its own name resolve to this host, and
-        // then send the dashboard's requests.
-        guard access != .admin || isForThisNode(request) else {
-            return .refused(HttpReply(.forbidden, "open the page by the node's address\n"))
-        }
-        if request.isLocal || rule == .notNeeded {
-            return admit(HttpSender(), to: request.application)
-        }
-        return .refused(
-            HttpReply(
-                .forbidden,
-                "without users, only the node's own machine is served: 'holdfast users add'\n"
-            )
-        )
-    }
-
     /// Tries one reading of the credentials after the other.
     private static func checkInTurn(
         _ readings: ArraySlice<Reading>,
@@ -189,12 +216,6 @@ struct HttpLogin {
         }
     }
 
-    private func refusal(of user: User, _ address: String, _ access: Access) -> Decision? {
-        guard !user.role.allows(access) else { return nil }
-        node.recordDenial(.commandRefused, by: user.name, from: address)
-        return .refused(HttpReply(.forbidden, "the role '\(user.role.name)' does not allow this\n"))
-    }
-
     /// Whether the browser opened the page by an IP address or by one of the node's names.
     private func isForThisNode(_ request: HttpRequest) -> Bool {
         let host = HttpRequest.host(request.headers["Host"].first ?? [])
@@ -207,7 +228,8 @@ struct HttpLogin {
 
     /// Also 401 at a starting node: after a 503 a browser would not ask for the password again.
     private var challenge: Decision {
-        let doubt = node.users.rule == .unknown ? "; this node may not know the newest yet" : ""
+        let doubt =
+            node.users.access.stage == .starting ? "; this node may not know the newest yet" : ""
         var reply = HttpReply(.unauthorized, "log in as a user of the cluster\(doubt)\n")
         reply.headers = [Self.challengeHeader]
         return .refused(reply)

@@ -28,7 +28,7 @@ struct Readiness {
             let numbers = leaderless.map { "\($0)" }.joined(separator: ", ")
             return "no leader in groups \(numbers)"
         }
-        guard node.users.rule != .unknown else { return HttpLogin.usersUnknown }
+        guard node.users.access.stage != .starting else { return HttpLogin.usersUnknown }
         let failed = await failedReads(within: Limits.probeTimeout, except: leaderless)
         return isPlaced && failed.count + leaderless.count < count ? nil : failed.first?.reason
     }
@@ -39,7 +39,7 @@ struct Readiness {
     func forProxies() async -> String? {
         if let reason = node.notMemberReason { return reason }
         let failed = await failedReads(within: .milliseconds(node.configuration.timing.electionMax))
-        if failed.isEmpty, node.users.rule == .unknown {
+        if failed.isEmpty, node.users.access.stage == .starting {
             return HttpLogin.usersUnknown
         }
         guard 1..<node.configuration.groupCount ~= failed.count else { return failed.first?.reason }
@@ -67,7 +67,7 @@ struct Readiness {
         let slots = node.board.directory.slots(ofGroup: group)
         do {
             let arguments = ["HOLDFAST", "POLICY", "LIST", "SLOT", "\(slots.lowerBound)"]
-            let reply = try await client.send(arguments, within: limit)
+            let reply = try await client.send(arguments, within: limit, as: .node)
             guard case .error(let text) = reply else { return nil }
             return "a read failed: \(text)"
         } catch {

@@ -105,7 +105,8 @@ struct RecentEvents: Sendable {
         let slot = node.board.directory.slots(ofGroup: group).lowerBound
         return try? await client.send(
             ["HOLDFAST", "RECENT", "\(slot)"],
-            within: Limits.probeTimeout
+            within: Limits.probeTimeout,
+            as: .node
         )
     }
 

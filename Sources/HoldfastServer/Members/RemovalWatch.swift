@@ -31,7 +31,7 @@ struct RemovalWatch {
             } catch {
                 return
             }
-            guard context.users.rule != .removed else { continue }
+            guard !context.users.access.stage.hasLeft else { continue }
             let groups = context.board.snapshot()
             let leaderless = Set(groups.indices.filter { isLeaderless(groups[$0]) })
             let candidates = leaderless.intersection(previouslyLeaderless)

@@ -181,6 +181,8 @@ package struct HoldfastNode: Service {
             logger
         )
         for reactor in reactors { reactor.loop.execute { reactor.start(with: reactors) } }
+        // The first reactor publishes who may do what. This fails only if the loop has shut down.
+        try? await reactors[0].loop.submit {}.get()
         let listeners = try await ports.listen(
             loops,
             encryption,

@@ -26,8 +26,6 @@ extension Reactor: RequestHost {
     var now: Instant { MonotonicClock.now() }
     var timeOfDay: MachineTime { WallClock.now() }
     var leaders: GroupDirectory { node.board.directory }
-    var hasClusterKeys: Bool { node.encryption.login.hasKeys }
-    var hasUsers: Bool { node.users.isLoginRequired }
     var scriptSources: any ScriptSources { node.scripts }
 
     var isTickNear: Bool {

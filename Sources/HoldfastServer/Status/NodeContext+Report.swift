@@ -30,7 +30,7 @@ extension NodeContext {
         report.waitsFor = awaitedNodes.map(\.name)
         report.reload = reloadStatus.withLockedValue { $0 }
         report.isStopping = board.isStopping
-        report.hasLeft = users.rule == .removed
+        report.hasLeft = users.access.stage.hasLeft
         report.isAwaitingUsers = !users.areKnown
         report.restored = admissions.restored.map { restored in
             restored.fields.map { "\($0.name)=\($0.value)" }.joined(separator: ",")

@@ -60,7 +60,7 @@ extension NodeContext {
 
     /// Why the node cannot be a working member now; `nil` if it can.
     var notMemberReason: String? {
-        if users.rule == .removed { return "this node was removed from the cluster" }
+        if users.access.stage.hasLeft { return "this node was removed from the cluster" }
         let awaited = awaitedNodes
         guard awaited.isEmpty else { return "the new cluster waits for \(awaited.names)" }
         return members.byID.isEmpty ? "waits for 'holdfast members add' or 'replace'" : nil

@@ -38,7 +38,7 @@ struct Authentication {
     func check(_ hello: HelloRequest, _ finish: @escaping (String?) -> Void) {
         // Any client can send a node's client name. If a login is required, only a connection with
         // the cluster's keys keeps a node's reservation (`ConnectionReserve`).
-        if reactor.view.loginRule == .needed, client.category == .node, !client.hasClusterKeys {
+        if reactor.view.access.requiresLogin, client.category == .node, !client.principal.hasKeys {
             client.withdrawReservation()
         }
         if hello.isVersionUnknown {
@@ -48,7 +48,7 @@ struct Authentication {
             logIn(credentials, finish)
         } else {
             finish(
-                reactor.view.loginRule == .needed && client.isAnonymous
+                reactor.view.access.requiresLogin && client.principal.isAnonymous
                     ? Self.helloRefusedError : nil
             )
         }
@@ -58,24 +58,24 @@ struct Authentication {
     /// again. Running requests are answered first, because one of them may have made the change.
     func usersChanged() {
         guard reactor.view.applications[client.application] != nil else { return endLogin() }
-        switch client.identity {
-        case .cluster: break
-        case .anonymous where connection.login.isUnchecked && reactor.view.loginRule == .needed:
+        if let user = client.user {
+            if reactor.node.users.isCurrent(user) { return }
+            client.logIn(as: nil)
+            endLogin()
+        } else if client.principal.isAnonymous, connection.login.isUnchecked,
+            reactor.view.access.requiresLogin
+        {
             connection.closeAfterRunningRequests()
-        case .anonymous:
+        } else {
             // A request may have been waiting for the list of users.
             connection.serveLater()
-        case .user(let user):
-            if reactor.node.users.isCurrent(user) { return }
-            client.identity = .anonymous
-            endLogin()
         }
     }
 
     /// Stops trusting a removed node. It may not know of its removal, and has outdated users.
     func membersChanged() {
-        guard let id = connection.login.forwardingNode else { return }
-        client.isFromRemovedNode = reactor.node.members.hasLeft(id)
+        guard let id = connection.login.forwardingNode, client.principal.hasKeys else { return }
+        client.logInWithKeys(isRemovedNode: reactor.node.members.hasLeft(id))
     }
 
     private func endLogin() {
@@ -96,11 +96,15 @@ struct Authentication {
             )
             // Each nonce is valid for one attempt.
             connection.login.nonce = []
-            return finishLogin(isProven ? .cluster : nil, completion)
+            guard isProven else { return refuseLogin(Self.wrongPasswordError, completion) }
+            client.logInWithKeys()
+            membersChanged()
+            return finishLogin(completion)
         }
-        let (users, isStarting) = (reactor.node.users, reactor.view.loginRule == .unknown)
-        guard users.isLoginRequired else {
-            if isStarting { return completion(RefusalReason.usersUnknown.error.text) }
+        let (users, access) = (reactor.node.users, reactor.node.users.access)
+        let isStarting = access.stage == .starting
+        guard access.mode == .users else {
+            if isStarting { return completion(ErrorReply.usersUnknown.text) }
             // While there are no users, any name and password are accepted, so that clients can be
             // configured in advance. A password without a name gets the error of Redis.
             if credentials.user == nil { return completion(Self.noPasswordError) }
@@ -109,14 +113,17 @@ struct Authentication {
         }
         let name = credentials.user ?? Array("default".utf8)
         func checked(_ user: User?) {
-            guard isStarting, user.map(client.mayInspect) != true else {
-                return finishLogin(user.map { .user($0) }, completion)
+            guard let user else {
+                // No WRONGPASS at a starting node: the password may be newer than its users.
+                let doubt =
+                    ErrorReply.usersUnknown.text + ". The name or the password may also be wrong"
+                return refuseLogin(isStarting ? doubt : Self.wrongPasswordError, completion)
             }
-            let error = RefusalReason.usersUnknown.error.text
-            guard user == nil else { return completion(error) }
-            reactor.node.recordDenial(.loginRefused, from: client.origin.address)
-            // No WRONGPASS: the password may be newer than this node's users.
-            completion(error + ". The name or the password may also be wrong")
+            guard access.accepts(user, wasAsked: client.hasMissedLogin) else {
+                return completion(ErrorReply.usersUnknown.text)
+            }
+            client.logIn(as: user)
+            finishLogin(completion)
         }
         switch users.check(name, credentials.password, on: reactor.loop) {
         case .checked(let user): checked(user)
@@ -125,16 +132,14 @@ struct Authentication {
         }
     }
 
-    /// Sets the identity that the client has proven, or reports the refused login if it is `nil`.
-    private func finishLogin(_ identity: ClientState.Identity?, _ completion: (String?) -> Void) {
-        guard let identity else {
-            reactor.node.recordDenial(.loginRefused, from: client.origin.address)
-            return completion(Self.wrongPasswordError)
-        }
-        client.identity = identity
+    private func refuseLogin(_ error: String, _ completion: (String?) -> Void) {
+        reactor.node.recordDenial(.loginRefused, from: client.origin.address)
+        completion(error)
+    }
+
+    private func finishLogin(_ completion: (String?) -> Void) {
         // The reactor may not have heard of the user's application yet.
-        reactor.view.applications = reactor.node.users.applications
-        if case .user(let user) = identity { client.enter(user.application) }
+        reactor.copyAccess()
         connection.activity.account = nil
         completion(nil)
     }

@@ -1,8 +1,9 @@
-// Decides whether the clients of this node must log in, from the users that group 0 stores.
+// Derives this node's `AccessPolicy` from the state of group 0.
 //
 // "The cluster's keys" are the secret keys that all nodes share. Nodes and the operator's tool log
 // in by proving that they have them (`Transport/TLS/Login.swift`).
 
+import Bytes
 import ClusterConfig
 import Logging
 import NIOCore
@@ -14,7 +15,7 @@ import Transport
 
 extension Reactor {
     /// Copies the users and applications from group 0; does nothing for other groups. If they or
-    /// the login rule have changed, notifies the connections of all reactors.
+    /// the policy have changed, notifies the connections of all reactors.
     func publishUsers(of group: LocalGroup) {
         guard group.id.rawValue == 0 else { return }
         let applications = group.replica.machine.applications
@@ -23,15 +24,14 @@ extension Reactor {
         let haveUsersChanged =
             !node.users.isAhead(of: group.replica.applied)
             && node.users.replace(with: group.replica.machine.userList)
-        let rule = currentRule(isProtected: group.replica.isClosed)
-        node.users.rule = rule
-        publishFirstDatabase(of: group, isCurrent: rule != .unknown)
-        guard haveUsersChanged || haveApplicationsChanged || rule != view.loginRule else { return }
-        logSecurityWarnings(for: rule)
+        let (old, access) = (node.users.access, currentAccess(by: group))
+        node.users.access = access
+        publishFirstDatabase(of: group, isCurrent: access.stage != .starting)
+        guard haveUsersChanged || haveApplicationsChanged || access != old else { return }
+        logSecurityWarnings(for: access, after: old)
         for other in reactors {
             other.loop.execute {
-                other.view.loginRule = rule
-                other.view.applications = other.node.users.applications
+                other.copyAccess()
                 for case let group? in other.groups { other.countQuotas(of: group) }
                 for connection in other.connections.values {
                     Authentication(connection).usersChanged()
@@ -40,17 +40,25 @@ extension Reactor {
         }
     }
 
-    /// `isProtected` means that the cluster refuses remote clients until it has a user.
-    private func currentRule(isProtected: Bool) -> LoginRule {
-        if node.users.isNodeRemoved(isPlaced: node.board.isPlaced) { return .removed }
-        if !node.users.areKnown { return .unknown }
-        if node.users.isLoginRequired { return .needed }
-        // Without the cluster's keys, refusing remote clients would also lock out the other nodes.
-        return isProtected && node.encryption.login.hasKeys ? .neededUnlessLocal : .notNeeded
+    func copyAccess() {
+        view.applications = node.users.applications
+        view.access = node.users.access
+        view.access.hasApplications = view.hasApplications
     }
 
-    private func logSecurityWarnings(for rule: LoginRule) {
-        if node.users.isLoginRequired, !node.encryption.login.hasKeys {
+    private func currentAccess(by group: LocalGroup) -> AccessPolicy {
+        var access = AccessPolicy(node.users.stage(isPlaced: node.board.isPlaced), .users)
+        access.hasKeys = node.encryption.login.hasKeys
+        access.isAuditing = group.replica.machine.level.has(.auditEvents)
+        // Without the cluster's keys, refusing remote clients would also lock out the other nodes.
+        if node.users.all.isEmpty {
+            access.mode = group.replica.isClosed && access.hasKeys ? .localOnly : .open
+        }
+        return access
+    }
+
+    private func logSecurityWarnings(for access: AccessPolicy, after old: AccessPolicy) {
+        if access.mode == .users, !access.hasKeys {
             node.logger.error(
                 """
                 the cluster has users, but this node has no keys and cannot log in to other nodes: \
@@ -58,7 +66,9 @@ extension Reactor {
                 """
             )
         }
-        if rule == .notNeeded, rule != view.loginRule, !HostName.isLoopback(node.localNode.host) {
+        if (access.stage, access.mode) == (.member, .open),
+            (old.stage, old.mode) != (.member, .open), !HostName.isLoopback(node.localNode.host)
+        {
             node.logger.warning(
                 "any client that reaches this node may run all commands: run 'holdfast users add'"
             )

@@ -28,7 +28,7 @@ final class UserDirectory: Sendable {
         var areKnown = false
         /// The last entry of group 0 at startup.
         var startIndex = LogIndex.zero
-        var rule = LoginRule.unknown
+        var access = AccessPolicy(.starting, .users)
         /// The groups from which this node was removed.
         var removals: Set<GroupID> = []
         /// The slow checks that run or wait, with the callers that wait for each.
@@ -59,25 +59,23 @@ final class UserDirectory: Sendable {
         (self.groupCount, self.slowMatch) = (groupCount, slowMatch)
     }
 
-    /// Whether clients must log in, because the cluster has users.
-    var isLoginRequired: Bool { state.withLockedValue { !$0.users.isEmpty } }
-
     /// Whether the list of users includes all changes made before this process started.
     var areKnown: Bool {
         get { state.withLockedValue { $0.areKnown } }
         set { state.withLockedValue { $0.areKnown = newValue } }
     }
 
-    /// Whether clients must log in, as last decided by the reactor of group 0.
-    var rule: LoginRule {
-        get { state.withLockedValue { $0.rule } }
-        set { state.withLockedValue { $0.rule = newValue } }
+    /// Who may do what, as last decided by the reactor of group 0.
+    var access: AccessPolicy {
+        get { state.withLockedValue { $0.access } }
+        set { state.withLockedValue { $0.access = newValue } }
     }
 
-    /// Whether this node was removed from all groups. Group 0 lists the nodes of a placed cluster.
-    func isNodeRemoved(isPlaced: Bool) -> Bool {
+    /// Returns the node's stage. Group 0 lists the nodes of a placed cluster.
+    func stage(isPlaced: Bool) -> NodeStage {
         state.withLockedValue {
-            isPlaced ? $0.removals.contains(GroupID(0)) : $0.removals.count == groupCount
+            if isPlaced, $0.removals.contains(GroupID(0)) { return .leaving }
+            return $0.removals.count == groupCount ? .removed : $0.areKnown ? .member : .starting
         }
     }
 

@@ -1,5 +1,5 @@
 // Detects when this node has the latest users, which may have changed while it was offline. Until
-// then the login rule is `unknown`, which delays requests. The node asks the first group's leader
+// then its stage is `starting`, which delays requests. The node asks the first group's leader
 // for its last index, and waits until that entry is committed and applied locally.
 
 import ClusterConfig

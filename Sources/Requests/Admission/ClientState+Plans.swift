@@ -15,7 +15,7 @@ extension ClientState {
         case lookup
         case plan(any Plan)
         case reply(RESPValue)
-        case refused(RefusalReason)
+        case refused(ErrorReply)
         case local(LocalCommand)
     }
 
@@ -83,7 +83,9 @@ extension ClientState {
         guard node.knownLevel < .latest, !isFromNode else { return }
         let needed = operation.level
         if node.knownLevel < needed { node.knownLevel = host.level(of: GroupID(0)) }
-        if node.knownLevel < needed, host.hasMember(below: needed) { throw .oldLevel(needing: needed) }
+        if node.knownLevel < needed, host.hasMember(below: needed) {
+            throw .oldLevel(needing: needed)
+        }
     }
 
     private func start(_ command: LocalCommand) throws(ErrorReply) -> Start {
@@ -139,7 +141,7 @@ extension ClientState {
     private func plan(of operation: MultiGroupOperation, _ frame: RequestFrame) throws(ErrorReply)
         -> JoinPlan
     {
-        if case .users(.command(let command)) = operation, command.addsUser, !host.hasClusterKeys {
+        if case .users(.command(let command)) = operation, command.addsUser, !node.access.hasKeys {
             throw ErrorReply(
                 "ERR users need keys, by which nodes recognize each other: name a keys file in the "
                     + "configuration"
@@ -147,14 +149,15 @@ extension ClientState {
         }
         let directory = host.leaders
         // A cluster client asks every node, and selects no database.
-        var servesAll = origin.port == .standalone || selectedDatabase > 0
+        var servesAll = principal.port != .cluster || selectedDatabase > 0
         var counters: Set<NodeID> = []
         var operation = operation
         // Earlier leaders can only count all groups that they lead, and that cannot be repeated.
-        if case .count(let call) = operation, servesAll, host.level(of: GroupID(0)).has(.redisCommands)
+        if case .count(let call) = operation, servesAll,
+            host.level(of: GroupID(0)).has(.redisCommands)
         {
             operation = .database(call)
-        } else if case .count = operation, origin.port == .standalone {
+        } else if case .count = operation, principal.port != .cluster {
             guard directory.groups(ledBy: nil).isEmpty else {
                 throw ErrorReply("UNAVAILABLE a shard group has no leader; try again")
             }
@@ -166,7 +169,7 @@ extension ClientState {
             count: node.groupCount,
             served: servesAll
                 ? Array(0..<node.groupCount) : directory.groups(ledBy: directory.localNode),
-            allowsManySlots: origin.port == .standalone,
+            allowsManySlots: principal.port != .cluster,
             cluster: node.cluster,
             scope: scope
         )
@@ -208,11 +211,7 @@ extension ClientState {
 
     /// Empty before a login.
     package var userName: [UInt8] {
-        switch identity {
-        case .anonymous: []
-        case .user(let user): Array(user.name)
-        case .cluster: Array(NodeNames.user.utf8)
-        }
+        principal.hasKeys ? Array(NodeNames.user.utf8) : Array(user?.name ?? [])
     }
 
     /// Describes the client, with the arguments of its command.

@@ -1,5 +1,5 @@
 // What a client has set up on its connection, and what becomes of each request that it sends.
-// `+Permissions` checks who may run a request, and `+Plans` chooses its steps.
+// `+Access` checks who may run a request, and `+Plans` chooses its steps.
 
 import Bytes
 package import Commands
@@ -8,38 +8,18 @@ import Keyspace
 package import RaftCore
 package import StateMachine
 
-/// Which of a node's two RESP ports a client connected to.
-package enum ClientPort: Sendable {
-    /// Replies MOVED if another node leads the group.
-    case cluster
-    /// Serves all groups.
-    case standalone
-}
-
 /// How a client has reached this node.
 package struct ClientOrigin {
-    package let port: ClientPort
     /// The client's address without the port.
     package var address = ""
-    /// Whether the client is on this host.
-    package var isLocal = false
     package var mayUseSentinels = false
     /// When the connection was accepted; `nil` for a call within the process.
     package var openedAt: Instant?
 
-    package init(port: ClientPort) { self.port = port }
+    package init() {}
 }
 
 package final class ClientState {
-    /// The identity that a client has proven.
-    package enum Identity {
-        case anonymous
-        /// The user, with only the password of this login.
-        case user(User)
-        /// Another node, or the operator's tool: it has the secret keys that all nodes share.
-        case cluster
-    }
-
     /// The kind of connection. Beyond the client limit, only operators and other nodes are served
     /// (`ConnectionReserve`).
     package enum Category {
@@ -62,47 +42,65 @@ package final class ClientState {
         /// It waits until the node knows where its keys are, and is then admitted again.
         case hold
         /// With `closes`, that is the last reply.
-        indirect case refuse(RefusalReason, closes: Bool)
+        indirect case refuse(ErrorReply, closes: Bool)
     }
 
     package let id: UInt64
     package let origin: ClientOrigin
     let node: NodeView
     let host: any RequestHost
-    package var identity = Identity.anonymous
+    package private(set) var principal: Principal
+    /// With only the password of this login.
+    package private(set) var user: User?
     /// It outlasts the end of a login, for the requests that are still running.
     package private(set) var application = ApplicationID.default
     package var category = Category.client
     package var version = RESPVersion.two
     /// The name from CLIENT SETNAME or HELLO.
-    package var name: [UInt8] = []
+    package var name: [UInt8] = [] {
+        didSet {
+            guard principal.isAnonymous else { return }
+            principal.proof = name.elementsEqual(NodeNames.forwarder.utf8) ? .nodeName : .anonymous
+        }
+    }
     /// The number of SELECT. 0 means the application's first database.
     var selectedDatabase: UInt8 = 0
     package var transaction = ClientTransaction()
     package var isSubscriber = false
-    package var isFromRemovedNode = false
     /// The name of `NodeNames` by which the client has announced itself as a node.
     private var nodeName: String?
     /// Whether a request was refused because the client had not logged in.
     package internal(set) var hasMissedLogin = false
 
-    package init(_ origin: ClientOrigin, _ node: NodeView, _ host: any RequestHost) {
+    package init(
+        _ principal: Principal,
+        _ origin: ClientOrigin,
+        _ node: NodeView,
+        _ host: any RequestHost
+    ) {
         id = node.clients.nextID()
+        self.principal = principal
         self.origin = origin
         self.node = node
         self.host = host
     }
 
-    package var isAnonymous: Bool { if case .anonymous = identity { true } else { false } }
+    /// Records the login of a user; with `nil`, its end.
+    package func logIn(as user: User?) {
+        self.user = user
+        principal.proof = user.map { .user($0.role) } ?? .anonymous
+        if let user { enter(user.application) }
+    }
 
-    package var hasClusterKeys: Bool { if case .cluster = identity { true } else { false } }
+    /// Records that the client has proven the cluster's keys.
+    package func logInWithKeys(isRemovedNode: Bool = false) {
+        user = nil
+        principal.proof = isRemovedNode ? .removedNode : .keys
+    }
 
     /// Whether the client is a node. Nodes never log in as users, so a user cannot hide its
     /// requests behind a node's client name.
-    package var isFromNode: Bool {
-        guard nodeName != nil else { return false }
-        return if case .user = identity { false } else { true }
-    }
+    package var isFromNode: Bool { nodeName != nil && user == nil }
 
     var isForwarder: Bool { isFromNode && nodeName == NodeNames.forwarder }
 
@@ -115,7 +113,7 @@ package final class ClientState {
     package var transactionBytes: Int { transaction.memoryBytes }
 
     package func reset() {
-        identity = .anonymous
+        logIn(as: nil)
         version = .two
         name = []
         (application, selectedDatabase) = (.default, 0)
@@ -167,16 +165,18 @@ package final class ClientState {
     ) -> Admission {
         var frame = frame
         do throws(ErrorReply) {
-            let isClusterPort = origin.port == .cluster
-            let envelope = isClusterPort && isFromNode ? try Envelope(opening: &frame) : nil
+            let envelope =
+                principal.port == .cluster && isFromNode ? try Envelope(opening: &frame) : nil
             let reader = envelope.map { self.reader.reader(for: $0) } ?? self.reader
             let command = try reader.command(frame)
-            guard isClusterPort || !command.access.requiresClusterPort else {
-                return refuse(.wrongPort)
+            guard principal.port != .standalone || !command.access.requiresClusterPort else {
+                throw ErrorReply("ERR this command is for operators; send it to the cluster port")
             }
             if command.usesKeys, node.isTogether == nil, !isFromNode {
                 guard node.isOverdue(since: tick) else { return .hold }
-                let reason: RefusalReason = node.loginRule == .unknown ? .usersUnknown : .newCluster
+                let reason: ErrorReply =
+                    node.access.stage == .starting
+                    ? .usersUnknown : .notDone("UNAVAILABLE a new cluster needs all its nodes once")
                 noteRefusal(of: try? reader.read(frame, of: command), reason)
                 return refuse(reason, closes: origin.mayUseSentinels)
             }
@@ -191,7 +191,11 @@ package final class ClientState {
             var operation = try reader.read(frame, of: command, in: scope)
             if isSubscriber, version == .two {
                 guard let allowed = operation.forSubscriber(frame, command) else {
-                    return refuse(.subscriber(command: CommandTable.names[command.number]))
+                    throw ErrorReply(
+                        "ERR Can't execute '\(CommandTable.names[command.number])': only "
+                            + "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
+                            + "in this context"
+                    )
                 }
                 operation = allowed
             }
@@ -210,17 +214,17 @@ package final class ClientState {
             if !isFromNode { prepare(request, of: command) }
             return .run(request)
         } catch {
-            return refuse(.invalid(error))
+            return refuse(error)
         }
     }
 
     /// Whether no rule of admission has to see the operation of a read.
     private var mayLookUp: Bool {
-        !transaction.isOpen && !isSubscriber && category == .client && node.loginRule != .removed
+        !transaction.isOpen && !isSubscriber && category == .client && !node.access.stage.hasLeft
     }
 
     /// Refuses a request, and with it the open transaction.
-    private func refuse(_ reason: RefusalReason, closes: Bool = false) -> Admission {
+    private func refuse(_ reason: ErrorReply, closes: Bool = false) -> Admission {
         transaction.fail()
         return .refuse(reason, closes: closes)
     }
@@ -268,13 +272,13 @@ package final class ClientState {
 
     /// Keeps the rest of a transaction from running on its own. Clients send it without waiting,
     /// and a node that was unavailable for one command may be available for the next.
-    func noteRefusal(of operation: Operation?, _ reason: RefusalReason) {
+    func noteRefusal(of operation: Operation?, _ reason: ErrorReply) {
         switch operation {
         case .local(.transaction(.exec)), .local(.transaction(.discard)):
             return transaction = ClientTransaction()
         case _ where !reason.isUnavailable: return
         case .local(.transaction(.multi)): try? transaction.begin()
-        case .local(.transaction(.watch)): _ = transaction.watch([], RESPValue(reason.error))
+        case .local(.transaction(.watch)): _ = transaction.watch([], RESPValue(reason))
         default: break
         }
         transaction.fail()

@@ -62,7 +62,7 @@ extension Dispatcher {
 
     func elsewhere(_ reach: KeyedOperation.Reach) -> Route.Elsewhere {
         switch reach {
-        case .bySlot: state.origin.port == .cluster ? .redirect : .forward
+        case .bySlot: state.principal.port == .cluster ? .redirect : .forward
         case .anyNode: .forward
         case .thisNode, .node: .refuse
         }
@@ -118,7 +118,7 @@ extension Dispatcher {
         }
         step.place = .forwarded(leader)
         var frame = step.operation.forwarded(for: request.frame)
-        if request.scope == .sessions { frame = state.reader.scoped(frame) }
+        if request.demand.scope == .sessions { frame = state.reader.scoped(frame) }
         if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
         step.ticket?.hasWaited = hasLateWrite || node.ticks - step.tick > 1
         // On another connection it could overtake the write before it.

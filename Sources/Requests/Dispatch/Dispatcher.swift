@@ -115,7 +115,7 @@ package final class Dispatcher {
 
     /// Whether the next request waits until the node knows its users.
     package var waitsForUsers: Bool {
-        node.loginRule == .unknown && pipeline.nextWaiting.map(state.mustWaitForUsers) == true
+        node.access.stage == .starting && pipeline.nextWaiting.map(state.mustWaitForUsers) == true
     }
 
     /// Starts one request, or some steps. `unsentBytes` is the size of the replies that the client
@@ -137,7 +137,7 @@ package final class Dispatcher {
         case .reply(let reply): answer(request, with: reply)
         case .refused(let reason):
             if reason.isUnavailable, let outage = outageStart { disconnect(during: outage) }
-            answer(request, with: RESPValue(reason.error))
+            answer(request, with: RESPValue(reason))
         case .local(let command): return .local(command, request)
         }
         return .advanced
@@ -257,7 +257,8 @@ package final class Dispatcher {
         _ failure: StepResult.Failure,
         _ error: ErrorReply
     ) {
-        if [.noLeader, .removed, .unavailable, .unknown].contains(failure), let outage = outageStart {
+        if [.noLeader, .removed, .unavailable, .unknown].contains(failure), let outage = outageStart
+        {
             if failure == .noLeader, !wasOpen(before: outage), !node.isOverdue(since: step.tick) {
                 return retry(step, of: request)
             }

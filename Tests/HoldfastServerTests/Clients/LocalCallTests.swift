@@ -25,7 +25,12 @@ struct LocalCallTests {
     init() throws { bench = try TestNode(peers: [5, 6]) }
 
     /// Returns the call's reply, if its group gives `answer`.
-    private func call(_ text: String, answer: RESPValue, for caller: Caller = Caller())
+    private func call(
+        _ text: String,
+        answer: RESPValue,
+        for caller: Caller = Caller(),
+        as sender: HttpSender = .node
+    )
         -> RESPValue?
     {
         var request = HttpRequest(path: "/")
@@ -34,7 +39,12 @@ struct LocalCallTests {
         let exchange = HttpExchange(request, at: server, on: bench.loop) { _ in }
         let reply = NIOLockedValueBox<RESPValue?>(nil)
         let arguments = text.split(separator: " ").map { Array($0.utf8) }
-        LocalClient(bench.reactors).call(arguments, within: .seconds(3_600), for: exchange) {
+        LocalClient(bench.reactors).call(
+            arguments,
+            within: .seconds(3_600),
+            for: exchange,
+            as: sender
+        ) {
             outcome in
             reply.withLockedValue { $0 = try? outcome.get() }
         }
@@ -42,6 +52,19 @@ struct LocalCallTests {
         for _ in 0..<2 { bench.reactor.view.clients.tick() }
         for step in bench.submitted { bench.complete(step.target, with: answer) }
         return reply.withLockedValue { $0 }
+    }
+
+    @Test("a route that forgets its check runs no command")
+    func uncheckedRoute() {
+        bench.setAccess(.member, .users)
+        let codes: [(Principal.Proof, String?)] = [
+            (.anonymous, "NOAUTH"), (.user(.check), "NOPERM"), (.user(.app), nil),
+        ]
+        for (proof, code) in codes {
+            let sender = HttpSender(Principal(proof, at: .http, isLocal: true))
+            let reply = call("SESSION REVOKEALL alice", answer: .integer(1), as: sender)
+            #expect(code == nil ? reply == .integer(1) : reply?.asError?.code == code)
+        }
     }
 
     @Test("while too many large replies wait, only large reads are refused")

@@ -38,12 +38,7 @@ struct HttpAccessTests {
     }
 
     private static var requests: [String] {
-        var paths = [
-            "/livez", "/readyz", "/auth/ready", "/dashboard.js", "/dashboard.css", "/", "/metrics",
-            "/status", "/cluster", "/dashboard/viewer", "/dashboard/history", "/dashboard/policies",
-            "/dashboard/apps", "/dashboard/events", "/sessions/list", "/sessions/history",
-            "/sessions/end", "/sessions/end-all", "/auth/nginx", "/auth/forward", "/auth/envoy",
-        ]
+        var paths = Page.allCases.map(\.rawValue) + HttpExchange.checks
         paths += TokenRoute.allCases.map(\.rawValue) + OAuthEndpoint.allCases.map(\.rawValue)
         return paths + Endpoint.all.map(\.path) + [
             OpenAPI.path, "/v1/sessions/alive with touch", "/sessions/end by another name",
@@ -59,7 +54,7 @@ struct HttpAccessTests {
         var table = AccessTable(callers: Self.callers)
         for request in Self.requests {
             var rows: [[String]] = []
-            for stage in ["member", "starting", "removed"] {
+            for stage in [NodeStage.member, .starting, .removed] {
                 for cluster in ["open", "protected", "apps"] {
                     try prepare(stage, cluster)
                     var row = ["\(stage), \(cluster)"]
@@ -75,7 +70,7 @@ struct HttpAccessTests {
         #expect(try table.difference(from: "Tests/HoldfastServerTests/Http/access.txt") == nil)
     }
 
-    private func prepare(_ stage: String, _ cluster: String) throws {
+    private func prepare(_ stage: NodeStage, _ cluster: String) throws {
         var applications = ApplicationTable()
         if cluster == "apps" { _ = try applications.apply(.add(.init(name: "shop"))) }
         let users = Self.users.map { name in
@@ -89,12 +84,8 @@ struct HttpAccessTests {
         }
         bench.node.users.applications = applications
         _ = bench.node.users.replace(with: cluster == "apps" ? users : [])
-        bench.node.users.rule =
-            switch stage {
-            case "starting": .unknown
-            case "removed": .removed
-            default: cluster == "apps" ? .needed : cluster == "open" ? .notNeeded : .neededUnlessLocal
-            }
+        let mode: LoginMode = cluster == "apps" ? .users : cluster == "open" ? .open : .localOnly
+        bench.node.users.access = AccessPolicy(stage, mode)
     }
 
     private func answer(to line: String, from caller: String) async throws -> String {
@@ -121,7 +112,8 @@ struct HttpAccessTests {
             String(line.prefix { $0 != " " }),
             "Host: " + (line.hasSuffix("another name") ? "rebound.example" : "localhost"),
             "X-Holdfast: dashboard",
-            "Content-Type: application/" + (line.contains("oauth") ? "x-www-form-urlencoded" : "json"),
+            "Content-Type: application/"
+                + (line.contains("oauth") ? "x-www-form-urlencoded" : "json"),
             logsIn ? "Authorization: Basic " + Data(credentials.utf8).base64EncodedString() : "A: b"
         )
         if line != OpenAPI.path, line.contains("/v1/") || line.contains("/sessions/") {

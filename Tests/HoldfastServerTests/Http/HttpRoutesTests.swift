@@ -42,13 +42,15 @@ struct HttpRoutesTests {
         let bench = try TestNode(peers: [5, 6])
         let node = bench.reactor.node
         let request = try HttpRequest.get("/", "Authorization: Basic YTpi")
-        for rule in [LoginRule.unknown, .needed] {
-            node.users.rule = rule
-            var sender = HttpSender()
-            let problems = [
-                HttpLogin(node).ambiguity(ofTrusted: request), sender.choose("shop", at: node),
-            ]
-            #expect(problems.allSatisfy { ($0 == HttpLogin.usersUnknown) == (rule == .unknown) })
+        for stage in [NodeStage.starting, .member] {
+            bench.setAccess(stage, .users)
+            for request in [request, try .get("/apps/shop/auth/nginx")] {
+                var text = ""
+                if case .refused(let reply) = HttpLogin(node).check(trusted: request) {
+                    text = String(buffer: reply.body)
+                }
+                #expect(text.contains(HttpLogin.usersUnknown) == (stage == .starting))
+            }
         }
     }
 
@@ -67,18 +69,19 @@ struct HttpRoutesTests {
 
     @Test("a removed or starting node serves only monitoring, and says why")
     func removedNode() {
-        func reason(_ rule: LoginRule, _ access: Access, isRemote: Bool = false) -> String {
-            HttpLogin.outdatedUsersError(rule: rule, access: access, isRemoteWithoutUsers: isRemote)
-                ?? ""
+        for (stage, expected) in [
+            (NodeStage.removed, Denial.removedNode), (.starting, .usersUnknown),
+        ] {
+            func denial(_ access: Access, isLocal: Bool = true) -> Denial? {
+                let caller = Principal(.anonymous, at: .http, isLocal: isLocal)
+                return AccessPolicy(stage, .open).denial(of: Demand(access), for: caller)
+            }
+            for access in [Access.user, .checker, .app, .admin] {
+                #expect(denial(access) == expected)
+            }
+            #expect(denial(.monitor, isLocal: false) == expected)
+            #expect(denial(.monitor) == nil)
         }
-        #expect(reason(.removed, .checker).contains("was removed"))
-        #expect(reason(.removed, .admin).contains("was removed"))
-        #expect(reason(.removed, .monitor, isRemote: true).contains("was removed"))
-        #expect(reason(.removed, .monitor).isEmpty)
-        for access in [Access.user, .checker, .app, .admin] {
-            #expect(reason(.unknown, access).contains("try later"))
-        }
-        #expect(reason(.unknown, .monitor).isEmpty)
     }
 }
 

@@ -4,6 +4,7 @@ import NIOCore
 import NIOEmbedded
 import RaftCore
 import Replica
+import Requests
 import TestKit
 import Testing
 
@@ -49,9 +50,9 @@ struct RemovalTests {
         #expect(bench.words.all(with: report).count == 1)
         // The manual's haproxy leaves a node 3.5 s after it was last ready.
         bench.loop.advanceTime(by: .seconds(5))
-        #expect(!bench.node.users.isNodeRemoved(isPlaced: true))
+        #expect(!bench.node.users.stage(isPlaced: true).hasLeft)
         bench.loop.advanceTime(by: .seconds(1))
-        #expect(bench.node.users.isNodeRemoved(isPlaced: true))
+        #expect(bench.node.users.stage(isPlaced: true).hasLeft)
     }
 
     @Test("a removal that other nodes reported is logged once, and again after a return")

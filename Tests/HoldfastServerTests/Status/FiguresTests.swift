@@ -37,7 +37,7 @@ struct FiguresTests {
     @Test("a probe that must log in counts no error, but a wrong password does")
     func beforeLogin() throws {
         let bench = try TestNode()
-        bench.reactor.view.loginRule = .needed
+        bench.setAccess(.member, .users)
         bench.receive("HELLO 2 SETNAME \(NodeNames.probe)\r\nINFO\r\n")
         bench.receive("AUTH \(NodeNames.user) wrong\r\n")
         #expect(try bench.written().contains("-NOAUTH Authentication"))

@@ -63,12 +63,18 @@ final class TestNode {
         )
         for reactor in reactors {
             reactor.reactors = reactors
-            reactor.view.loginRule = .notNeeded
             reactor.view.isTogether = false
             if !isBootstrapping { reactor.isBootstrapping = false }
         }
         connection = ClientConnection(channel, .cluster, reactors[0])
         reactors[0].connections[1] = connection
+        setAccess(.member, .open)
+    }
+
+    func setAccess(_ stage: NodeStage, _ mode: LoginMode) {
+        node.users.access = AccessPolicy(stage, mode)
+        node.users.access.hasKeys = node.encryption.login.hasKeys
+        for reactor in reactors { reactor.copyAccess() }
     }
 
     deinit {

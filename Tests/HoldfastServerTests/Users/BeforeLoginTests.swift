@@ -42,10 +42,10 @@ struct BeforeLoginTests {
 
     @Test(
         "a large request is dropped as it arrives, and the connection stays usable",
-        arguments: [LoginRule.needed, .neededUnlessLocal, .removed]
+        arguments: [(NodeStage.member, LoginMode.users), (.member, .localOnly), (.removed, .open)]
     )
-    func largeRequest(rule: LoginRule) throws {
-        bench.reactor.view.loginRule = rule
+    func largeRequest(stage: NodeStage, mode: LoginMode) throws {
+        bench.setAccess(stage, mode)
         let empties = String(repeating: "$0\r\n\r\n", count: 10_000)
         for parts in [
             [start + value, value, "\r\n"], ["*20001\r\n" + empties, empties, "$0\r\n\r\n"],
@@ -54,7 +54,7 @@ struct BeforeLoginTests {
                 bench.receive(part)
                 #expect(bench.connection.parser.bufferedBytes < 16)
             }
-            #expect(try bench.written().hasPrefix(rule == .removed ? "-UNAVAILABLE" : "-NOAUTH"))
+            #expect(try bench.written().hasPrefix(stage == .removed ? "-UNAVAILABLE" : "-NOAUTH"))
         }
         bench.receive("QUIT\r\n")
         #expect(try bench.written() == "+OK\r\n")
@@ -64,8 +64,8 @@ struct BeforeLoginTests {
     func removedUser(isRemoved: Bool) throws {
         let user = User(name: [97], role: .app, verifier: [])
         let dispatcher = bench.connection.dispatcher
-        bench.reactor.view.loginRule = .needed
-        bench.connection.state.identity = .user(user)
+        bench.setAccess(.member, .users)
+        bench.connection.state.logIn(as: user)
         dispatcher.presence.paused()
         bench.receive("SET a b\r\n")
         try #require(dispatcher.postponed.count == 1)
@@ -79,13 +79,13 @@ struct BeforeLoginTests {
     @Test("a large request may follow a login that is still being checked")
     func pipelinedLogin() throws {
         let user = User(name: [97], role: .app, verifier: [])
-        bench.reactor.view.loginRule = .unknown
+        bench.setAccess(.starting, .open)
         bench.receive("AUTH a b\r\n")
         // The login starts, but the test takes the place of its check.
-        bench.reactor.view.loginRule = .needed
+        bench.setAccess(.member, .users)
         _ = bench.connection.dispatcher.advance(unsentBytes: 0)
         bench.receive(start + value)
-        bench.connection.state.identity = .user(user)
+        bench.connection.state.logIn(as: user)
         bench.complete(bench.target(0), with: .ok)
         bench.receive(value + "\r\n")
         #expect(bench.connection.pipeline.running(1)?.frame.byteCount(2) == 100_000)
@@ -98,11 +98,11 @@ struct BeforeLoginTests {
     func unknownUsers(isInTime: Bool) throws {
         let socket = FullSocket()
         try bench.channel.pipeline.syncOperations.addHandler(socket)
-        bench.reactor.view.loginRule = .unknown
+        bench.setAccess(.starting, .open)
         bench.receive(start + value)
         #expect(socket.reads == 0)
         if isInTime {
-            bench.reactor.view.loginRule = .notNeeded
+            bench.setAccess(.member, .open)
         } else {
             bench.reactor.view.ticks += bench.node.configuration.timing.parkingTicks + 1
         }
@@ -119,7 +119,7 @@ struct BeforeLoginTests {
     func unreadReplies() throws {
         let socket = FullSocket()
         try bench.channel.pipeline.syncOperations.addHandler(socket)
-        bench.reactor.view.loginRule = .needed
+        bench.setAccess(.member, .users)
         bench.receive(String(repeating: "x\nGET a\n", count: 1_000))
         var replies = 0
         for _ in 0..<100 where replies < 2_000 {
@@ -137,10 +137,10 @@ struct BeforeLoginTests {
         #expect(replies == 2_000)
     }
 
-    @Test("outdated users still keep strangers out", arguments: [LoginRule.unknown, .removed])
-    func outdatedUsers(rule: LoginRule) throws {
+    @Test("outdated users still keep strangers out", arguments: [NodeStage.starting, .removed])
+    func outdatedUsers(stage: NodeStage) throws {
         _ = bench.node.users.replace(with: [User(name: [97], role: .app, verifier: [])])
-        bench.reactor.view.loginRule = rule
+        bench.setAccess(stage, .users)
         for command in ["INFO", "CLIENT LIST", "SLOWLOG GET", "CONFIG GET *"] {
             bench.receive(command + "\r\n")
             #expect(try bench.written().hasPrefix("-NOAUTH"), "\(command)")
@@ -149,9 +149,9 @@ struct BeforeLoginTests {
 
     @Test(
         "a node without users hides its report and its clients, unless its cluster is open",
-        arguments: [LoginRule.unknown, .removed, .notNeeded]
+        arguments: [NodeStage.starting, .removed, .member]
     )
-    func joiner(rule: LoginRule) throws {
+    func joiner(stage: NodeStage) throws {
         let encryption = try Encryption(
             of: bench.node.localNode,
             in: bench.node.configuration,
@@ -160,11 +160,11 @@ struct BeforeLoginTests {
         )
         let bench = try TestNode(first: .join, encryption: encryption)
         #expect(bench.node.notMemberReason?.contains("members add") == true)
-        bench.reactor.view.loginRule = rule
+        bench.setAccess(stage, .open)
         let other = ClientConnection(bench.channel, .cluster, bench.reactor)
         bench.reactor.connections[2] = other
         let search = ClientSearch(ClientFilter(), from: bench.connection, closes: false)
-        #expect(search.visit([1, 2], of: bench.reactor).count == (rule == .notNeeded ? 2 : 1))
+        #expect(search.visit([1, 2], of: bench.reactor).count == (stage == .member ? 2 : 1))
         let address = "192.0.2.7"
         bench.node.recordDenial(.loginRefused, from: address)
         // INFO has the addresses of the last complete minute.
@@ -185,9 +185,9 @@ struct BeforeLoginTests {
             bench.receive(command + "\r\n")
             let reply = try bench.written()
             #expect(reply.contains("cluster_id") == (command == "INFO"))
-            #expect(reply.contains(address) == (rule == .notNeeded), "\(command)")
+            #expect(reply.contains(address) == (stage == .member), "\(command)")
         }
-        guard rule != .notNeeded else { return }
+        guard stage != .member else { return }
         bench.receive("HOLDFAST REPORT\r\n")
         #expect(try bench.written().hasPrefix("-NOAUTH"))
     }
@@ -197,9 +197,8 @@ struct BeforeLoginTests {
         let bench = try TestNode()
         _ = bench.node.users.replace(with: [User(name: [97], role: .app, verifier: [])])
         bench.node.users.recordMembership(in: GroupID(0), isRemoved: true)
-        #expect([false, true].map(bench.node.users.isNodeRemoved) == [false, true])
-        bench.reactor.view.loginRule = .removed
-        bench.reactor.view.isPlaced = true
+        #expect([false, true].map(bench.node.users.stage) == [.starting, .leaving])
+        bench.setAccess(.leaving, .users)
         bench.receive("SET a 1\r\n")
         #expect(try bench.written().hasPrefix("-UNAVAILABLE"))
     }

@@ -22,7 +22,7 @@ struct ChangedUsersTests {
     private func changeUsersDuringWrite() throws -> String {
         bench.receive("SET a 1\r\nGET a\r\n")
         let write = bench.target(bench.connection.pipeline.front)
-        bench.reactor.view.loginRule = .needed
+        bench.setAccess(.member, .users)
         Authentication(bench.connection).usersChanged()
         #expect(try bench.written() == "")
         bench.complete(write, with: .status("OK"))
@@ -51,7 +51,7 @@ struct ChangedUsersTests {
 
     @Test("a removed user gets the reply, and is disconnected")
     func removedUser() throws {
-        bench.connection.state.identity = .user(User(name: [97], role: .app, verifier: []))
+        bench.connection.state.logIn(as: User(name: [97], role: .app, verifier: []))
         #expect(try changeUsersDuringWrite() == "+OK\r\n")
         #expect(isClosed)
     }

@@ -37,6 +37,7 @@ final class Cluster {
     let groupCount: Int
     let isTogether: Bool
     let hasSentinels: Bool
+    let hasUsers: Bool
     let reads: ReadRule
     let pipelineMax: Int
     private let seed: UInt64
@@ -71,6 +72,7 @@ final class Cluster {
         groupCount = random.between(2...3)
         isTogether = random.oneIn(3)
         hasSentinels = random.oneIn(4)
+        hasUsers = seed.isMultiple(of: 3)
         reads = random.oneIn(2) ? .quorum : .lease(driftPermille: 100)
         pipelineMax = random.pick([3, 128, 128])
         latencyMax = random.pick([1, 4, 8]) * Time.millisecond
@@ -89,6 +91,7 @@ final class Cluster {
         let visitors = (0..<6).map { Visitor(number: $0, in: self) }
         for visitor in visitors { after(Time.second / 2, visitor.visit) }
         after(Time.second * 3 / 4, injectFault)
+        if hasUsers { after(0, intrude) }
         while failure == nil, let (time, event) = queue.next(), time < Self.end {
             now = time
             event()
@@ -166,14 +169,23 @@ final class Cluster {
     }
 
     /// Opens a connection from a client, or from another node.
-    func connect(from source: ClusterNode?, to id: NodeID, _ port: ClientPort) -> Socket {
+    func connect(
+        from source: ClusterNode?,
+        to id: NodeID,
+        _ port: ClientPort,
+        as role: UserRole? = .app
+    ) -> Socket {
         let node = nodes[id]
         let (near, far) = (Socket(at: source, in: self), Socket(at: node, in: self))
         (near.peer, far.peer) = (far, near)
         near.sendsRequests = true
         sockets += [near, far]
         far.receiver = node.map { node in
-            { NodeConnection(far, port, at: node).receive($0) }
+            { [hasUsers] segment in
+                let connection = NodeConnection(far, port, at: node)
+                if hasUsers { connection.logIn(as: role, isNode: source != nil) }
+                connection.receive(segment)
+            }
         }
         return near
     }

@@ -62,9 +62,10 @@ final class ClusterNode {
             tickMilliseconds: Int(Cluster.tick / Time.millisecond),
             reader: RequestReader(secrets: secrets, bounds: RequestBounds(valueBytesMax: 1 << 20))
         )
-        (view.loginRule, view.isTogether, view.expireSlack) = (
-            .notNeeded, cluster.isTogether, 1_000
-        )
+        (view.isTogether, view.expireSlack) = (cluster.isTogether, 1_000)
+        view.access =
+            cluster.hasUsers ? AccessPolicy(.starting, .users) : AccessPolicy(.member, .open)
+        view.access.hasKeys = cluster.hasUsers
         groups = disks.indices.map { Group(recover($0), view) }
         checkForPause()
         after(cluster.random.below(Cluster.tick), tick)
@@ -134,6 +135,10 @@ final class ClusterNode {
         view.ticks += 1
         lastTick = cluster.now
         checkForPause()
+        if view.access.stage == .starting {
+            if groups[0].replica.applied > .zero { view.access.stage = .member }
+            for connection in connections { connection.serveLater() }
+        }
         for group in groups {
             group.replica.tick(at: now, into: &group.effects)
             markDirty(group)
@@ -319,8 +324,6 @@ extension ClusterNode: RequestHost {
     var now: Instant { Instant(cluster.now) }
     var timeOfDay: MachineTime { NodeClock.correctTime(at: cluster.now) }
     var isTickNear: Bool { cluster.now + 20 * Time.millisecond > lastTick + Cluster.tick }
-    var hasClusterKeys: Bool { false }
-    var hasUsers: Bool { false }
     var scriptSources: any ScriptSources { NoScripts() }
 
     func level(of group: GroupID) -> ClusterLevel { .latest }

@@ -1,4 +1,4 @@
-// Connects a socket to its `Dispatcher`, as the server's `ClientConnection` does, without logins
+// Connects a socket to its `Dispatcher`, as the server's `ClientConnection` does, without passwords
 // and limits on memory. All replies are in RESP3.
 
 import Commands
@@ -6,6 +6,7 @@ import HoldfastWire
 import NIOCore
 import RaftCore
 import Requests
+import StateMachine
 
 final class NodeConnection: DispatchClient {
     private let socket: Socket
@@ -20,16 +21,21 @@ final class NodeConnection: DispatchClient {
 
     init(_ socket: Socket, _ port: ClientPort, at node: ClusterNode) {
         (self.socket, self.node) = (socket, node)
-        var origin = ClientOrigin(port: port)
+        var origin = ClientOrigin()
         origin.mayUseSentinels = port == .standalone && node.cluster.hasSentinels
         origin.openedAt = node.now
         dispatcher = Dispatcher(
-            ClientState(origin, node.view, node),
+            ClientState(Principal(.anonymous, at: port, isLocal: false), origin, node.view, node),
             bounds: .init(requestsMax: node.cluster.pipelineMax, replyBytesMax: .max)
         )
         dispatcher.open(for: self)
         socket.receiver = receive
         node.connections.append(self)
+    }
+
+    func logIn(as role: UserRole?, isNode: Bool) {
+        guard !isNode else { return dispatcher.state.logInWithKeys() }
+        dispatcher.state.logIn(as: role.map { User(name: [97], role: $0, verifier: []) })
     }
 
     private var pipeline: RequestPipeline { dispatcher.pipeline }
@@ -69,7 +75,9 @@ final class NodeConnection: DispatchClient {
         guard isQueued else { return }
         while socket.receiver != nil, startNext() || parseNext() {}
         isQueued = false
-        if hasInputEnded, !holdsParsing, pipeline.hasCapacity { closeWhenDone() }
+        if hasInputEnded, !holdsParsing, !dispatcher.waitsForUsers, pipeline.hasCapacity {
+            closeWhenDone()
+        }
         if wantsInput { socket.isReading = true }
     }
 
@@ -79,6 +87,7 @@ final class NodeConnection: DispatchClient {
         case .advanced: break
         case .local(.hello(let hello), let request):
             dispatcher.state.greeted(as: hello.name)
+            dispatcher.state.name = hello.name ?? []
             answer(request, with: .ok)
         case .local(let command, _): node.cluster.fail("no client sends \(command)")
         }
@@ -86,7 +95,7 @@ final class NodeConnection: DispatchClient {
     }
 
     private func parseNext() -> Bool {
-        guard !isClosing, !holdsParsing, pipeline.hasCapacity,
+        guard !isClosing, !holdsParsing, !dispatcher.waitsForUsers, pipeline.hasCapacity,
             case .request(let frame)? = parser.next()
         else { return false }
         let admission = dispatcher.state.admit(frame, readAt: node.view.ticks, now: node.now) {
@@ -99,6 +108,9 @@ final class NodeConnection: DispatchClient {
             pipeline.append(request)
         case .queued:
             pipeline.append(answered: encode(.status("QUEUED")))
+            releaseReplies()
+        case .refuse(let error, _) where node.cluster.hasUsers:
+            pipeline.append(answered: encode(RESPValue(error)))
             releaseReplies()
         case .refuse, .hold: node.cluster.fail("a valid request is not admitted: \(admission)")
         }

@@ -111,8 +111,10 @@ final class Visitor {
         if port == .cluster, let address = reply.asError?.redirect?.address {
             leader = UInt64(address.dropFirst()).map { NodeID($0) }
         } else if let error = reply.asError {
+            // A starting node refuses the commands of a transaction.
+            let codes = ["UNAVAILABLE", "OVERLOADED"] + (cluster.hasUsers ? ["EXECABORT"] : [])
             expect(
-                !mustSucceed && ["UNAVAILABLE", "OVERLOADED"].contains(error.code),
+                !mustSucceed && codes.contains(error.code),
                 line.text,
                 reply
             )
