@@ -45,7 +45,7 @@ extension Sessions {
         } catch {
             // Nodes of the first release lack HOLDFAST EVENTS. While such a node is running, the
             // cluster records only session events.
-            guard error.message.contains("unknown subcommand") else { throw error }
+            guard error.reply?.isUnknownSubcommand == true else { throw error }
             return try await auditPage(["SESSION", "EVENTS", "*"] + options)
         }
     }

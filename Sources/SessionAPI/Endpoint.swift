@@ -24,7 +24,7 @@ package final class Endpoint: Sendable {
     package let path: String
     let name: String
     let summary: String
-    private let command: [[UInt8]]
+    let command: [[UInt8]]
     /// In the order of the command's arguments.
     let members: [Member]
     let reply: Reply

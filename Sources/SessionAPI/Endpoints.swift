@@ -120,7 +120,7 @@ extension Endpoint {
                     .integer(0...RequestBounds.graceSecondsMax),
                     "Seconds for which the old id stays valid."
                 ),
-                .aal, .amr, .ip, .agent,
+                .aal, .amr, .ip, .agent, .place,
             ],
             .newSession
         ),

@@ -214,7 +214,8 @@ extension Command {
                 + create.agent.count + create.device.count + create.methods.count
                 + create.placeAndDeviceBytes
         case .rotate(let rotate):
-            (rotate.client.map { $0.ip.count + $0.agent.count } ?? 0) + (rotate.methods?.count ?? 0)
+            (rotate.client.map { $0.ip.count + $0.agent.count + ($0.place?.count ?? 0) } ?? 0)
+                + (rotate.methods?.count ?? 0)
         case .setFields(let set): set.fields.byteCount
         case .changeSubject(let change): change.fields.byteCount
         default: 0

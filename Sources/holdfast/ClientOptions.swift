@@ -88,7 +88,7 @@ extension HoldfastError {
         switch code {
         case .refused where refusal?.isAboutLogin == true:
             return "\(message) (\(effect); check --user and the password)"
-        case .refused where ErrorReply("ERR \(message)").isUnknownSubcommand:
+        case .refused where reply?.isUnknownSubcommand == true:
             return "a node runs an older release, which lacks this command; see 'holdfast upgrade "
                 + "status' (\(message))"
         case .refused, .invalidArgument: return message

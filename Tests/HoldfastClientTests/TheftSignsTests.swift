@@ -1,7 +1,9 @@
 // Tests places, device ids, the history and erasure, from the client to the state machine.
 
+import Bytes
 import HoldfastClient
 import HoldfastTesting
+import HoldfastWire
 import Testing
 
 @Suite("Signs of theft in the client")
@@ -47,6 +49,33 @@ struct TheftSignsTests {
             try await sessions.history(of: "alice").map(\.kind) == [.twoPlaces, .moved, .created]
         )
         #expect(try await sessions.history(of: "alice", count: 1).map(\.reason) == ["BR"])
+    }
+
+    @Test("the place of a step-up is no move")
+    func rotation() async throws {
+        try await trackPlaces()
+        let origin = Origin(ip: "198.51.100.1", agent: "a browser", place: "FR")
+        guard case .rotated(let new) = try await sessions.rotate(logIn().token, boundTo: origin)
+        else {
+            Issue.record("the session was not rotated")
+            return
+        }
+        #expect(try await sessions.sessions(of: "alice").map(\.lastPlace) == ["FR"])
+        #expect(try await alert(new, in: "FR") == nil)
+        #expect(try await alert(new, in: "BR") == .moved)
+    }
+
+    @Test(
+        "a cluster that takes no place at a rotation still rotates",
+        arguments: [ErrorReply.syntax, .oldLevel(needing: .placesAtRotations)]
+    )
+    func olderCluster(refusal: ErrorReply) async throws {
+        let client = HoldfastClient(inMemoryHandler: {
+            $0.contains(Array("PLACE".utf8))
+                ? RESPValue(refusal) : .map([.init("status", .text("revoked"))])
+        })
+        let token = try await logIn().token
+        #expect(try await client.sessions.rotate(token, boundTo: Origin(place: "FR")) == .revoked)
     }
 
     @Test("a refresh sends its place")

@@ -106,17 +106,15 @@ extension RequestReader {
     fileprivate func changeApplication(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         var settings = ApplicationSettings(name: try applicationName(frame, 3))
         let isForced = frame.count > 4 && frame.equals(frame.count - 1, "FORCE")
-        let end = frame.count - (isForced ? 1 : 0)
-        for index in stride(from: 4, to: end, by: 2) {
-            guard index + 1 < end else { throw .syntax }
-            if frame.equals(index, "DATABASES") {
-                settings.databases = try databases(frame, index + 1)
-            } else if frame.equals(index, "MAXMEMORY") {
-                let bytes = Int(clamping: try integer(frame, index + 1))
+        var option = OptionCursor(frame, from: 4, to: frame.count - (isForced ? 1 : 0))
+        while option.next() {
+            switch option {
+            case "DATABASES": settings.databases = try databases(frame, option.value())
+            case "MAXMEMORY":
+                let bytes = Int(clamping: try integer(frame, option.value()))
                 guard 0...Quota.bytesMax ~= bytes else { throw .notInteger }
                 settings.memoryBytesMax = bytes
-            } else {
-                throw .syntax
+            default: throw .syntax
             }
         }
         let change: ApplicationChange = frame.equals(2, "ADD") ? .add(settings) : .set(settings)

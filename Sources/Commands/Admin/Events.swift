@@ -80,19 +80,17 @@ extension RequestReader {
         let (slot, end) = try trailingSlot(frame)
         var cursorText = "0"
         var query = EventQuery(selection: selection, applications: applications)
-        for index in stride(from: first, to: end, by: 2) {
-            guard index + 1 < end else { throw .syntax }
-            if frame.equals(index, "AFTER") {
-                // Far more than the positions of all groups take.
-                cursorText = Self.excerpt(frame, index + 1, 128 * 1024)
-            } else if frame.equals(index, "COUNT") {
-                query.count = min(try pageSize(frame, index + 1), Limits.eventsPerRead)
-            } else if selection == .all, frame.equals(index, "ONLY"),
-                frame.equals(index + 1, "SESSIONS")
-            {
+        var option = OptionCursor(frame, from: first, to: end)
+        while option.next() {
+            switch option {
+            // Far more than the positions of all groups take.
+            case "AFTER": cursorText = Self.excerpt(frame, try option.value(), 128 * 1024)
+            case "COUNT":
+                query.count = min(try pageSize(frame, option.value()), Limits.eventsPerRead)
+            case "ONLY" where selection == .all:
+                guard frame.equals(try option.value(), "SESSIONS") else { throw .syntax }
                 query.selection = .allSessions
-            } else {
-                throw .syntax
+            default: throw .syntax
             }
         }
         let invalid = ErrorReply(

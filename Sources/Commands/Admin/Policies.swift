@@ -141,12 +141,11 @@ extension RequestReader {
         let (slot, optionsEnd) = try trailingSlot(frame)
         guard optionsEnd >= 4 else { throw .arity("holdfast|policy|end") }
         var command = EndPolicy(name: try policyName(frame, 3))
-        for index in stride(from: 4, to: optionsEnd, by: 2) {
-            guard index + 1 < optionsEnd else { throw .syntax }
-            if frame.equals(index, "REQ") {
-                command.request = try requestID(frame, index + 1)
-            } else if try !readNoteOption(&command.note, frame, index) {
-                throw .syntax
+        var option = OptionCursor(frame, from: 4, to: optionsEnd)
+        while option.next() {
+            switch option {
+            case "REQ": command.request = try requestID(frame, option.value())
+            default: try read(&option, into: &command.note)
             }
         }
         return Self.operation(.end(command), slot)
@@ -184,84 +183,55 @@ extension RequestReader {
         optionsEnd: Int
     ) throws(ErrorReply) -> SessionPolicy {
         var policy = SessionPolicy(name: name, revision: 0)
-        var index = 4
-        while index < optionsEnd {
-            guard index + 1 < optionsEnd else { throw .syntax }
-            if frame.equals(index, "REVISION") {
-                let revision = try integer(frame, index + 1)
+        var option = OptionCursor(frame, from: 4, to: optionsEnd)
+        while option.next() {
+            switch option {
+            case "REVISION":
+                let revision = try integer(frame, option.value())
                 guard revision > 0 else { throw ErrorReply("ERR REVISION must be above 0") }
                 policy.revision = UInt64(revision)
-            } else if frame.equals(index, "MAX") {
-                policy.cap = try cap(frame, index + 1)
-                index += 1  // MAX has two values.
-            } else if try !readDurationOption(frame, index, &policy) {
-                try readRuleOption(frame, index, &policy)
+            case "MAX": policy.cap = try cap(&option)
+            case "IDLE": policy.idle = try seconds(frame, option.value(), minimum: 1)
+            case "TTL": policy.lifetime = try seconds(frame, option.value(), minimum: 1)
+            case "ROTATE": policy.rotateAfter = try seconds(frame, option.value(), minimum: 1)
+            case "REFRESH":
+                let maximum = Int64(Limits.idLifetime.count / 1_000)
+                policy.idLifetime = try seconds(frame, option.value(), minimum: 1, maximum: maximum)
+            case "GRACE": policy.grace = try seconds(frame, option.value(), minimum: 0)
+            case "REMEMBER":
+                policy.tombstoneRetention = try seconds(frame, option.value(), minimum: 0)
+            case "PROOF": policy.binding.proofEvery = try seconds(frame, option.value(), minimum: 1)
+            default: try read(&option, into: &policy)
             }
-            index += 2
         }
         return policy
     }
 
-    /// Reads a duration option. Returns `false` for any other option.
-    private func readDurationOption(
-        _ frame: RequestFrame,
-        _ index: Int,
-        _ policy: inout SessionPolicy
-    ) throws(ErrorReply) -> Bool {
-        if frame.equals(index, "IDLE") {
-            policy.idle = try seconds(frame, index + 1, minimum: 1)
-        } else if frame.equals(index, "TTL") {
-            policy.lifetime = try seconds(frame, index + 1, minimum: 1)
-        } else if frame.equals(index, "ROTATE") {
-            policy.rotateAfter = try seconds(frame, index + 1, minimum: 1)
-        } else if frame.equals(index, "REFRESH") {
-            policy.idLifetime = try seconds(
-                frame,
-                index + 1,
-                minimum: 1,
-                maximum: Int64(Limits.idLifetime.count / 1_000)
-            )
-        } else if frame.equals(index, "GRACE") {
-            policy.grace = try seconds(frame, index + 1, minimum: 0)
-        } else if frame.equals(index, "REMEMBER") {
-            policy.tombstoneRetention = try seconds(frame, index + 1, minimum: 0)
-        } else if frame.equals(index, "PROOF") {
-            policy.binding.proofEvery = try seconds(frame, index + 1, minimum: 1)
-        } else {
-            return false
-        }
-        return true
-    }
-
-    /// Reads an option whose value is a keyword. Throws a syntax error for others.
-    private func readRuleOption(
-        _ frame: RequestFrame,
-        _ index: Int,
-        _ policy: inout SessionPolicy
-    ) throws(ErrorReply) {
-        let value = index + 1
-        if frame.equals(index, "IP") {
+    /// Reads an option whose value is a keyword.
+    private func read(_ option: inout OptionCursor, into policy: inout SessionPolicy)
+        throws(ErrorReply)
+    {
+        let (frame, value) = (option.frame, try option.value())
+        switch option {
+        case "IP":
             (policy.binding.ipv4Bits, policy.binding.ipv6Bits) = try addressBits(frame, value)
-        } else if frame.equals(index, "AGENT") {
+        case "AGENT":
             policy.binding.agent = try choice(
                 frame,
                 value,
                 [("OFF", .off), ("FAMILY", .family), ("EXACT", .exact)]
             )
-        } else if frame.equals(index, "MISMATCH") {
+        case "MISMATCH":
             policy.binding.action = try choice(
                 frame,
                 value,
                 [("REFUSE", .refuse), ("STEP-UP", .stepUp), ("WARN", .warn)]
             )
-        } else if frame.equals(index, "COUNT") {
+        case "COUNT":
             policy.countsOwnSessions = try choice(frame, value, [("ALL", false), ("OWN", true)])
-        } else if frame.equals(index, "PLACES") {
-            policy.hasPlaces = try choice(frame, value, [("ON", true), ("OFF", false)])
-        } else if frame.equals(index, "REUSE") {
-            policy.reuse = try choice(frame, value, [("REPORT", .report), ("END", .end)])
-        } else {
-            throw .syntax
+        case "PLACES": policy.hasPlaces = try choice(frame, value, [("ON", true), ("OFF", false)])
+        case "REUSE": policy.reuse = try choice(frame, value, [("REPORT", .report), ("END", .end)])
+        default: throw .syntax
         }
     }
 

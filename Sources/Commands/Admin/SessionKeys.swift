@@ -129,19 +129,19 @@ extension RequestReader {
                     + "middleware a prefix"
             )
         }
-        for index in stride(from: 4, to: end, by: 2) {
-            if frame.equals(index, "DB") {
-                guard let number = UInt8(exactly: try integer(frame, index + 1)),
+        var option = OptionCursor(frame, from: 4, to: end)
+        while option.next() {
+            switch option {
+            case "DB":
+                guard let number = UInt8(exactly: try integer(frame, option.value())),
                     number < Database.selectable
                 else { throw ErrorReply("ERR DB index is out of range") }
                 rule.database = number
-            } else if hasSettings, frame.equals(index, "REMEMBER") {
+            case "REMEMBER" where hasSettings:
                 let maximum = Int64(SessionKeyRule.rememberSecondsMax)
-                rule.remember = try seconds(frame, index + 1, minimum: 1, maximum: maximum)
-            } else if hasSettings, frame.equals(index, "EXCEPT") {
-                rule.exemptSuffix = try text(frame, index + 1)
-            } else {
-                throw .syntax
+                rule.remember = try seconds(frame, option.value(), minimum: 1, maximum: maximum)
+            case "EXCEPT" where hasSettings: rule.exemptSuffix = try text(frame, option.value())
+            default: throw .syntax
             }
         }
         return rule

@@ -120,18 +120,13 @@ extension RequestReader {
         let (slot, end) = try trailingSlot(frame)
         guard end >= 4 else { throw .arity("holdfast|users|change") }
         var change = ChangeUser(name: try userName(frame, 3))
-        for index in stride(from: 4, to: end, by: 2) {
-            guard index + 1 < end else { throw .syntax }
-            if frame.equals(index, "ROLE") {
-                change.role = try role(frame, index + 1)
-            } else if frame.equals(index, "STATE") {
-                let isOn = frame.equals(index + 1, "ON")
-                guard isOn || frame.equals(index + 1, "OFF") else { throw .syntax }
-                change.isEnabled = isOn
-            } else if frame.equals(index, "VERIFIER") {
-                change.verifier = try verifier(frame, index + 1)
-            } else {
-                throw .syntax
+        var option = OptionCursor(frame, from: 4, to: end)
+        while option.next() {
+            switch option {
+            case "ROLE": change.role = try role(frame, option.value())
+            case "STATE": change.isEnabled = try option.choose("ON", or: "OFF")
+            case "VERIFIER": change.verifier = try verifier(frame, option.value())
+            default: throw .syntax
             }
         }
         return try Self.operation(.command(.change(change)), slot)

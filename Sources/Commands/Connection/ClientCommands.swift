@@ -161,30 +161,24 @@ extension RequestReader {
             return .local(.client(.kill(ClientFilter(address: text(2)), isOldForm: true)))
         }
         var filter = ClientFilter(skipsSender: true)
-        for index in stride(from: 2, to: frame.count, by: 2) {
-            guard index + 1 < frame.count else { throw .syntax }
-            if frame.equals(index, "ID") {
-                guard let id = frame.integer(index + 1), id > 0 else {
+        var option = OptionCursor(frame, from: 2)
+        while option.next() {
+            switch option {
+            case "ID":
+                guard let id = frame.integer(try option.value()), id > 0 else {
                     throw ErrorReply("ERR client-id should be greater than 0")
                 }
                 filter.ids = [id]
-            } else if frame.equals(index, "TYPE") {
-                filter.kind = try clientKind(frame, index + 1)
-            } else if frame.equals(index, "USER") {
-                filter.user = frame.bytes(index + 1)
-            } else if frame.equals(index, "ADDR") {
-                filter.address = text(index + 1)
-            } else if frame.equals(index, "LADDR") {
-                filter.localAddress = text(index + 1)
-            } else if frame.equals(index, "MAXAGE") {
-                let age = try integer(frame, index + 1)
+            case "TYPE": filter.kind = try clientKind(frame, option.value())
+            case "USER": filter.user = frame.bytes(try option.value())
+            case "ADDR": filter.address = text(try option.value())
+            case "LADDR": filter.localAddress = text(try option.value())
+            case "MAXAGE":
+                let age = try integer(frame, option.value())
                 guard age > 0 else { throw ErrorReply("ERR maxage should be greater than 0") }
                 filter.ageMin = age
-            } else if frame.equals(index, "SKIPME") {
-                filter.skipsSender = frame.equals(index + 1, "YES")
-                guard filter.skipsSender || frame.equals(index + 1, "NO") else { throw .syntax }
-            } else {
-                throw .syntax
+            case "SKIPME": filter.skipsSender = try option.choose("YES", or: "NO")
+            default: throw .syntax
             }
         }
         return .local(.client(.kill(filter, isOldForm: false)))

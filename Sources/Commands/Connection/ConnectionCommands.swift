@@ -365,23 +365,22 @@ extension RequestReader {
         }
         hello.version = RESPVersion(rawValue: Int(version))
         hello.isVersionUnknown = hello.version == nil
-        var index = 2
-        while index < frame.count {
-            if frame.equals(index, "AUTH"), index + 2 < frame.count {
+        var option = OptionCursor(frame, from: 2)
+        while option.next() {
+            switch option {
+            case "AUTH" where option.hasValues(2):
+                let user = frame.bytes(try option.value())
                 hello.credentials = Credentials(
-                    user: frame.bytes(index + 1),
-                    password: frame.bytes(index + 2)
+                    user: user,
+                    password: frame.bytes(try option.value())
                 )
-                index += 3
-            } else if frame.equals(index, "SETNAME"), index + 1 < frame.count {
-                hello.name = try clientName(frame, index + 1)
-                index += 2
-            } else if frame.equals(index, "APP"), index + 1 < frame.count {
-                hello.application = try applicationName(frame, index + 1)
-                index += 2
-            } else {
-                let option = Self.excerpt(frame, index, ErrorReply.excerptBytesMax)
-                throw ErrorReply("ERR Syntax error in HELLO option '\(option)'")
+            case "SETNAME" where option.hasValues():
+                hello.name = try clientName(frame, option.value())
+            case "APP" where option.hasValues():
+                hello.application = try applicationName(frame, option.value())
+            default:
+                let word = Self.excerpt(frame, option.index, ErrorReply.excerptBytesMax)
+                throw ErrorReply("ERR Syntax error in HELLO option '\(word)'")
             }
         }
         return .local(.hello(hello))

@@ -113,89 +113,53 @@ extension RequestReader {
         throws(ErrorReply) -> LoginOptions
     {
         var options = LoginOptions()
-        var index = 3
-        while index < frame.count {
-            if frame.equals(index, "REFRESH") {
-                options.refreshes = true
-                index += 1
-                continue
-            }
-            if frame.equals(index, "CHALLENGE") {
-                create.isBindable = true
-                index += 1
-                continue
-            }
-            guard index + 1 < frame.count else { throw .syntax }
-            if frame.equals(index, "ID") {
-                options.id = try id(frame, index + 1)
+        var client = ClientInfo()
+        var option = OptionCursor(frame, from: 3)
+        while option.next() {
+            switch option {
+            case "REFRESH": options.refreshes = true
+            case "CHALLENGE": create.isBindable = true
+            case "ID":
+                options.id = try id(frame, option.value())
                 guard options.id?.handle.slot == frame.slot(2) else {
                     throw ErrorReply("ERR the id was not created for this subject")
                 }
-            } else if frame.equals(index, "REQ") {
-                options.key = try requestKey(frame, index + 1)
-            } else if frame.equals(index, "FROM") {
+            case "REQ": options.key = try requestKey(frame, option.value())
+            case "FROM":
                 // It may be any text that a browser sent.
-                options.guest = frame.withBytes(index + 1) { SessionID(parsing: $0) }
+                options.guest = frame.withBytes(try option.value()) { SessionID(parsing: $0) }
                 create.awaitsGuest = true
-            } else if frame.equals(index, "KEY"), frame.bytes(index + 1).contains(UInt8(ascii: "."))
-            {
-                options.proof = frame.bytes(index + 1)
-            } else if frame.equals(index, "SET") {
-                create.fields = try fields(frame, from: index + 1)
-                break
-            } else {
-                index += try createOption(frame, index, &create)
+            case "KEY":
+                let index = try option.value()
+                if frame.bytes(index).contains(UInt8(ascii: ".")) {
+                    options.proof = frame.bytes(index)
+                } else {
+                    create.key = secrets.digest(ofSecret: try publicKey(frame, index))
+                }
+            case "SET": create.fields = try fields(frame, from: option.values())
+            case "IDLE": create.idle = try seconds(frame, option.value(), minimum: 0)
+            case "TTL": create.lifetime = try seconds(frame, option.value(), minimum: 1)
+            case "DEVICE": create.device = try label(frame, option.value())
+            case "POLICY": create.policy = try policyName(frame, option.value())
+            case "AMR": create.methods = try label(frame, option.value())
+            case "AAL": create.assurance = try assurance(frame, option.value())
+            case "MAX": create.cap = try cap(&option)
+            case "DEVICE-ID":
+                let id = try label(frame, option.value())
+                guard !id.isEmpty else {
+                    throw ErrorReply("ERR DEVICE-ID must not be empty; give the device a random id")
+                }
+                // With the subject, so that the records do not show who shares a device.
+                create.deviceID = secrets.digest(ofSecret: Array(create.subject + id)).word0
+            default: try read(&option, into: &client)
             }
-            index += 2
         }
+        (create.ip, create.agent, create.place) = (client.ip, client.agent, client.place)
         if let proof = options.proof {
             (create.key, create.needsProof) = (try signer(ofProof: proof, for: nil), true)
         }
         try options.check(create)
         return options
-    }
-
-    /// Reads an option and its value. Returns the number of extra arguments consumed: 1 for MAX,
-    /// otherwise 0.
-    private func createOption(
-        _ frame: RequestFrame,
-        _ index: Int,
-        _ create: inout CreateSession
-    ) throws(ErrorReply) -> Int {
-        if frame.equals(index, "IDLE") {
-            create.idle = try seconds(frame, index + 1, minimum: 0)
-        } else if frame.equals(index, "TTL") {
-            create.lifetime = try seconds(frame, index + 1, minimum: 1)
-        } else if frame.equals(index, "IP") {
-            create.ip = try label(frame, index + 1)
-        } else if frame.equals(index, "AGENT") {
-            create.agent = agent(frame, index + 1)
-        } else if frame.equals(index, "DEVICE") {
-            create.device = try label(frame, index + 1)
-        } else if frame.equals(index, "POLICY") {
-            create.policy = try policyName(frame, index + 1)
-        } else if frame.equals(index, "KEY") {
-            create.key = secrets.digest(ofSecret: try publicKey(frame, index + 1))
-        } else if frame.equals(index, "AMR") {
-            create.methods = try label(frame, index + 1)
-        } else if frame.equals(index, "AAL") {
-            create.assurance = try assurance(frame, index + 1)
-        } else if frame.equals(index, "MAX") {
-            create.cap = try cap(frame, index + 1)
-            return 1
-        } else if frame.equals(index, "PLACE") {
-            create.place = place(frame, index + 1)
-        } else if frame.equals(index, "DEVICE-ID") {
-            let id = try label(frame, index + 1)
-            guard !id.isEmpty else {
-                throw ErrorReply("ERR DEVICE-ID must not be empty; give the device a random id")
-            }
-            // With the subject, so that the records do not show who shares a device.
-            create.deviceID = secrets.digest(ofSecret: Array(create.subject + id)).word0
-        } else {
-            throw .syntax
-        }
-        return 0
     }
 
     private func checkSize(_ create: CreateSession) throws(ErrorReply) {

@@ -35,17 +35,18 @@ extension RequestReader {
         }
         var after: UInt64 = 0
         var count = RequestBounds.pageDefault
-        for index in stride(from: 3, to: frame.count, by: 2) {
-            guard index + 1 < frame.count else { throw .arity("session|list") }
-            if frame.equals(index, "AFTER") {
-                guard let cursor = frame.integer(index + 1).flatMap(UInt64.init(exactly:)) else {
+        var option = OptionCursor(frame, from: 3)
+        while option.next() {
+            switch option {
+            case _ where !option.hasValues(): throw .arity("session|list")
+            case "AFTER":
+                guard let cursor = frame.integer(try option.value()).flatMap(UInt64.init(exactly:))
+                else {
                     throw ErrorReply("ERR invalid cursor; start with 0")
                 }
                 after = cursor
-            } else if frame.equals(index, "COUNT") {
-                count = try pageSize(frame, index + 1)
-            } else {
-                throw .syntax
+            case "COUNT": count = try pageSize(frame, option.value())
+            default: throw .syntax
             }
         }
         let page: @Sendable (StateMachine) -> RESPValue = { [after, count] machine in

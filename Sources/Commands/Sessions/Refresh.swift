@@ -71,37 +71,18 @@ extension RequestReader {
         // Positions. A request may repeat an option, and must not pay for a signature each time.
         var (signature, proof, key): (Int?, Int?, Int?)
         refresh.isTentative = true
-        var index = 3
-        while index < frame.count {
-            if frame.equals(index, "CONFIRMED") {
-                refresh.isTentative = false
-                index += 1
-                continue
+        var option = OptionCursor(frame, from: 3)
+        while option.next() {
+            switch option {
+            case "CONFIRMED": refresh.isTentative = false
+            case "AAL": refresh.assurance = try assurance(frame, option.value())
+            case "AMR": refresh.methods = try label(frame, option.value())
+            case "PROOF": signature = try option.value(count: 2)
+            case "JWS": proof = try option.value()
+            case "KEY": key = try option.value()
+            case "ISSUED": refresh.knownIssue = try issueTime(frame, option.value())
+            default: try read(&option, into: &refresh.client)
             }
-            guard index + 1 < frame.count else { throw .syntax }
-            if frame.equals(index, "IP") {
-                refresh.client.ip = try label(frame, index + 1)
-            } else if frame.equals(index, "AGENT") {
-                refresh.client.agent = agent(frame, index + 1)
-            } else if frame.equals(index, "PLACE") {
-                refresh.place = place(frame, index + 1)
-            } else if frame.equals(index, "AAL") {
-                refresh.assurance = try assurance(frame, index + 1)
-            } else if frame.equals(index, "AMR") {
-                refresh.methods = try label(frame, index + 1)
-            } else if frame.equals(index, "PROOF"), index + 2 < frame.count {
-                index += 1
-                signature = index
-            } else if frame.equals(index, "JWS") {
-                proof = index + 1
-            } else if frame.equals(index, "KEY") {
-                key = index + 1
-            } else if frame.equals(index, "ISSUED") {
-                refresh.knownIssue = try issueTime(frame, index + 1)
-            } else {
-                throw .syntax
-            }
-            index += 2
         }
         guard proof == nil ? key == nil : signature == nil else { throw .syntax }
         if let signature {
@@ -127,7 +108,9 @@ extension RequestReader {
         let (handle, digest) = (try handle(frame, 2), secrets.digest(ofSecret: secret))
         let action = Action.read { [own = application.id] machine in
             // Otherwise an operator's plain refresh would work, and the apps' refreshes would not.
-            guard machine.level.has(.gatewayTokens) else { return RESPValue(.oldLevel(needing: .gatewayTokens)) }
+            guard machine.level.has(.gatewayTokens) else {
+                return RESPValue(.oldLevel(needing: .gatewayTokens))
+            }
             if machine.isGenuine(digest, for: handle) { return .integer(1) }
             let foreign = digest.moved(from: own, to: machine.application(of: handle) ?? own)
             return .integer(machine.isGenuine(foreign, for: handle) ? -1 : 0)

@@ -28,14 +28,12 @@ extension RequestReader {
             idle: nil,
             lifetime: nil
         )
-        for index in stride(from: 3, to: frame.count, by: 2) {
-            guard index + 1 < frame.count else { throw .syntax }
-            if frame.equals(index, "IDLE") {
-                renew.idle = try seconds(frame, index + 1, minimum: 0)
-            } else if frame.equals(index, "TTL") {
-                renew.lifetime = try seconds(frame, index + 1, minimum: 1)
-            } else {
-                throw .syntax
+        var option = OptionCursor(frame, from: 3)
+        while option.next() {
+            switch option {
+            case "IDLE": renew.idle = try seconds(frame, option.value(), minimum: 0)
+            case "TTL": renew.lifetime = try seconds(frame, option.value(), minimum: 1)
+            default: throw .syntax
             }
         }
         return .keyed(slot: id.handle.slot, action: .write(.renew(renew)) { $0.replyOrStatus })

@@ -44,12 +44,11 @@ extension RequestReader {
         }
         var revoke = RevokeSession(handle: handle, digest: digest)
         (revoke.family, revoke.application) = (family, application.id)
-        for index in stride(from: 3, to: frame.count, by: 2) {
-            guard index + 1 < frame.count else { throw .syntax }
-            if frame.equals(index, "SUBJECT") {
-                revoke.subject = try subject(frame, index + 1)[...]
-            } else if try !readNoteOption(&revoke.note, frame, index) {
-                throw .syntax
+        var option = OptionCursor(frame, from: 3)
+        while option.next() {
+            switch option {
+            case "SUBJECT": revoke.subject = try subject(frame, option.value())[...]
+            default: try read(&option, into: &revoke.note)
             }
         }
         return .keyed(slot: handle.slot, action: .write(.revoke(revoke)) { $0.reply })
@@ -58,12 +57,11 @@ extension RequestReader {
     func revokeAll(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         var revoke = RevokeSubject(subject: try subject(frame)[...])
         revoke.application = application.id
-        for index in stride(from: 3, to: frame.count, by: 2) {
-            guard index + 1 < frame.count else { throw .syntax }
-            if frame.equals(index, "EXCEPT") {
-                revoke.except = try handle(frame, index + 1)
-            } else if try !readNoteOption(&revoke.note, frame, index) {
-                throw .syntax
+        var option = OptionCursor(frame, from: 3)
+        while option.next() {
+            switch option {
+            case "EXCEPT": revoke.except = try handle(frame, option.value())
+            default: try read(&option, into: &revoke.note)
             }
         }
         return .keyed(slot: frame.slot(2), action: .write(.revokeAll(revoke)) { $0.reply })
@@ -81,19 +79,12 @@ extension RequestReader {
         return try id(frame, index).handle
     }
 
-    /// Reads `REASON r` or `BY actor` at `index`; returns `false` if it is another option.
-    func readNoteOption(
-        _ note: inout RevocationNote,
-        _ frame: RequestFrame,
-        _ index: Int
-    ) throws(ErrorReply) -> Bool {
-        if frame.equals(index, "REASON") {
-            note.reason = try label(frame, index + 1)
-        } else if frame.equals(index, "BY") {
-            note.actor = try label(frame, index + 1)
-        } else {
-            return false
+    /// Reads `REASON text` or `BY actor`.
+    func read(_ option: inout OptionCursor, into note: inout RevocationNote) throws(ErrorReply) {
+        switch option {
+        case "REASON": note.reason = try label(option.frame, option.value())
+        case "BY": note.actor = try label(option.frame, option.value())
+        default: throw .syntax
         }
-        return true
     }
 }

@@ -11,7 +11,7 @@ extension CommandTable {
         .init(
             """
             SESSION ROTATE id [ID new-id|REQ text] [GRACE seconds] [AAL level] [AMR methods] \
-            [IP address AGENT agent]
+            [IP address AGENT agent [PLACE label]]
             """,
             "Gives a session a new id.",
             .app,
@@ -31,36 +31,31 @@ extension RequestReader {
         var methods: ArraySlice<UInt8>?
         var grace = RequestBounds.defaultGraceSeconds
         var assurance: UInt8?
-        var ip: ArraySlice<UInt8>?
-        var agent: ArraySlice<UInt8>?
-        for index in stride(from: 3, to: frame.count, by: 2) {
-            guard index + 1 < frame.count else { throw .syntax }
-            if frame.equals(index, "ID") {
-                requestedID = try id(frame, index + 1)
+        var (client, hasAddress, hasAgent) = (ClientInfo(), false, false)
+        var option = OptionCursor(frame, from: 3)
+        while option.next() {
+            switch option {
+            case "ID":
+                requestedID = try id(frame, option.value())
                 guard requestedID?.handle.slot == old.handle.slot else {
                     throw ErrorReply(
                         "ERR the new id is in another slot; create it for the session's subject"
                     )
                 }
-            } else if frame.equals(index, "REQ") {
-                key = try requestKey(frame, index + 1)
-            } else if frame.equals(index, "AMR") {
-                methods = try label(frame, index + 1)
-            } else if frame.equals(index, "GRACE") {
-                grace = try integer(frame, index + 1)
+            case "REQ": key = try requestKey(frame, option.value())
+            case "AMR": methods = try label(frame, option.value())
+            case "GRACE":
+                grace = try integer(frame, option.value())
                 guard 0...RequestBounds.graceSecondsMax ~= grace else {
                     throw ErrorReply(
                         "ERR GRACE must be 0 to \(RequestBounds.graceSecondsMax) seconds"
                     )
                 }
-            } else if frame.equals(index, "AAL") {
-                assurance = try self.assurance(frame, index + 1)
-            } else if frame.equals(index, "IP") {
-                ip = try label(frame, index + 1)
-            } else if frame.equals(index, "AGENT") {
-                agent = self.agent(frame, index + 1)
-            } else {
-                throw .syntax
+            case "AAL": assurance = try self.assurance(frame, option.value())
+            default:
+                if case "IP" = option { hasAddress = true }
+                if case "AGENT" = option { hasAgent = true }
+                try read(&option, into: &client)
             }
         }
         guard requestedID == nil || key == nil else {
@@ -76,10 +71,9 @@ extension RequestReader {
             grace: .seconds(UInt64(grace))
         )
         (rotate.assurance, rotate.methods, rotate.seed) = (assurance, methods, new.seed)
-        switch (ip, agent) {
-        case (nil, nil): break
-        case (let ip?, let agent?): rotate.client = ClientInfo(ip: ip, agent: agent)
-        default:
+        if hasAddress, hasAgent {
+            rotate.client = client
+        } else if hasAddress || hasAgent || client.place != nil {
             throw ErrorReply("ERR give both IP and AGENT: the session is bound to the new values")
         }
         let action = Action.write(.rotate(rotate)) { self.reply(to: $0, rotating: old, to: new) }

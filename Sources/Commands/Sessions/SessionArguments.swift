@@ -7,16 +7,14 @@ import StateMachine
 
 extension RequestReader {
     /// Reads `n REJECT|EVICT`: the session limit of a subject, and the action at the limit.
-    func cap(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> SubjectCap {
-        guard index + 1 < frame.count else { throw .syntax }
-        let requested = try integer(frame, index)
+    func cap(_ option: inout OptionCursor) throws(ErrorReply) -> SubjectCap {
+        guard option.hasValues(2) else { throw .syntax }
+        let requested = try integer(option.frame, option.value())
         guard requested > 0 else { throw ErrorReply("ERR MAX must be above 0") }
         guard let count = UInt32(exactly: requested) else {
             throw ErrorReply("ERR MAX must be at most \(UInt32.max)")
         }
-        if frame.equals(index + 1, "REJECT") { return .rejectAbove(count) }
-        if frame.equals(index + 1, "EVICT") { return .evictAbove(count) }
-        throw .syntax
+        return try option.choose("REJECT", or: "EVICT") ? .rejectAbove(count) : .evictAbove(count)
     }
 
     /// Reads the subject: the id of the user that a session belongs to.
@@ -54,16 +52,21 @@ extension RequestReader {
         return id
     }
 
-    /// Reads a user agent. A long one is not rejected but truncated, at a character boundary.
-    func agent(_ frame: RequestFrame, _ index: Int) -> ArraySlice<UInt8> {
-        frame.bytes(index)[...].prefix(utf8Bytes: RequestBounds.agentBytesMax)
-    }
-
-    /// Reads the label of a place; `nil` if it is empty. A long one must not fail a request.
-    func place(_ frame: RequestFrame, _ index: Int) -> [UInt8]? {
-        let text = frame.bytes(index)
-        guard text.count > Limits.placeBytes else { return text.isEmpty ? nil : text }
-        return Array(text[...].prefix(utf8Bytes: Limits.placeBytes))
+    /// Reads an option that describes the end user's client. A long user agent or place is
+    /// truncated, and must not fail the request.
+    func read(_ option: inout OptionCursor, into client: inout ClientInfo) throws(ErrorReply) {
+        let index = try option.value()
+        switch option {
+        case "IP": client.ip = try label(option.frame, index)
+        case "AGENT":
+            client.agent = option.frame.bytes(index)[...].prefix(
+                utf8Bytes: RequestBounds.agentBytesMax
+            )
+        case "PLACE":
+            let text = option.frame.bytes(index)[...].prefix(utf8Bytes: Limits.placeBytes)
+            client.place = text.isEmpty ? nil : Array(text)
+        default: throw .syntax
+        }
     }
 
     /// Reads a short text for display, such as a device name or a revocation reason.

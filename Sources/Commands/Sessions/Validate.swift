@@ -34,41 +34,24 @@ extension RequestReader {
         }
         guard let (handle, digest) = presented else { throw .malformedID }
         var (purpose, isTentative) = (ValidatePurpose.use, true)
-        var (address, agentName): (ArraySlice<UInt8>, ArraySlice<UInt8>) = ([], [])
+        var client = ClientInfo()
         var fields = FieldSelection.none
-        var placeName: [UInt8]?
-        var index = 3
-        while index < frame.count {
-            if frame.equals(index, "NOTOUCH") {
-                purpose = .peek
-            } else if frame.equals(index, "CONFIRMED") {
-                isTentative = false
-            } else if frame.equals(index, "IP"), index + 1 < frame.count {
-                address = try label(frame, index + 1)
-                index += 1
-            } else if frame.equals(index, "AGENT"), index + 1 < frame.count {
-                agentName = agent(frame, index + 1)
-                index += 1
-            } else if frame.equals(index, "GETALL") {
-                fields = .all
-            } else if frame.equals(index, "GET"), index + 1 < frame.count {
-                fields = .named(try fieldNames(frame, from: index + 1))
-                break
-            } else if frame.equals(index, "PLACE"), index + 1 < frame.count {
-                placeName = place(frame, index + 1)
-                index += 1
-            } else {
-                throw .syntax
+        var option = OptionCursor(frame, from: 3)
+        while option.next() {
+            switch option {
+            case "NOTOUCH": purpose = .peek
+            case "CONFIRMED": isTentative = false
+            case "GETALL": fields = .all
+            case "GET": fields = .named(try fieldNames(frame, from: option.values()))
+            default: try read(&option, into: &client)
             }
-            index += 1
         }
         return SessionLookup(
             ValidateSession(
                 handle: handle,
                 digest: digest,
                 purpose: purpose,
-                client: ClientInfo(ip: address, agent: agentName),
-                place: placeName,
+                client: client,
                 isTentative: isTentative
             ),
             fields

@@ -165,6 +165,7 @@ enum CommandTag: UInt8 {
     /// An application's number, and one of its commands.
     case ofApplication = 29
     case endApplication = 30
+    case rotate5 = 31
     case call = 38
     case transaction = 39
     case script = 40
@@ -198,7 +199,8 @@ extension Command {
         case .unsetFields(let fields): writer.write(.unsetFields, fields.encode)
         case .takeField(let fields): writer.write(.takeField, fields.encode)
         case .rotate(let fields):
-            writer.write(fields.level == .first ? .rotate : .rotate3, fields.encode)
+            let later: CommandTag = fields.level == .third ? .rotate3 : .rotate5
+            writer.write(fields.level == .first ? .rotate : later, fields.encode)
         case .refresh(let fields): writer.write(.refresh, fields.encode)
         case .bind(let fields): writer.write(.bind, fields.encode)
         case .forget(let fields): writer.write(.forget, fields.encode)
@@ -261,6 +263,7 @@ extension Command {
         case .takeField: self = .takeField(try .init(from: &reader))
         case .rotate: self = .rotate(try .init(from: &reader, at: .first))
         case .rotate3: self = .rotate(try .init(from: &reader, at: .third))
+        case .rotate5: self = .rotate(try .init(from: &reader, at: .fifth))
         case .refresh: self = .refresh(try .init(from: &reader))
         case .bind: self = .bind(try .init(from: &reader))
         case .handOver: self = .handOver(try .init(from: &reader))

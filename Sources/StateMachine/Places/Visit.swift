@@ -13,7 +13,7 @@ package struct Visit: Equatable, Sendable {
     var ip: ArraySlice<UInt8>
 
     package init(_ request: ValidateSession) {
-        (handle, label, ip) = (request.handle, request.place?[...] ?? [], request.client.ip)
+        (handle, label, ip) = (request.handle, request.client.place?[...] ?? [], request.client.ip)
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -55,14 +55,18 @@ extension SessionView {
     }
 
     /// Returns the session after a rotation with a login, which may have a new address.
-    func afterStepUp(of old: SessionView, from address: ArraySlice<UInt8>?) -> SessionView {
-        guard tail.places != nil else { return self }
+    func afterStepUp(
+        of old: SessionView,
+        from address: ArraySlice<UInt8>?,
+        label: ArraySlice<UInt8>
+    ) -> SessionView {
+        guard tail.places != nil || !label.isEmpty else { return self }
         let before = old.places
         var places = before
         places.logIn(from: nil, at: loggedInAt, after: old.loggedInAt)
-        // A rotation has no label, and must not hide the label of its network from the list.
-        if let place = Place(label: [], ip: address ?? []),
-            places.list.first?.sharesNetwork(with: place.ip) != true
+        // A rotation without a label must not hide the label of its network from the list.
+        if let place = Place(label: label, ip: address ?? []),
+            !label.isEmpty || places.list.first?.sharesNetwork(with: place.ip) != true
         {
             places.remember(place)
         }
@@ -149,7 +153,7 @@ extension StateMachine {
         in session: SessionView
     ) -> SessionView {
         guard policy(of: session).hasPlaces else { return session }
-        let place = Place(label: refresh.place?[...] ?? [], ip: refresh.client.ip)
+        let place = Place(label: refresh.client.place?[...] ?? [], ip: refresh.client.ip)
         let old = session.places
         var places = old
         if refresh.isLogin {

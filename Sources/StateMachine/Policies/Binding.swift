@@ -105,8 +105,11 @@ package struct Binding: Equatable, Sendable {
 package struct ClientInfo: Equatable, Sendable {
     package var ip: ArraySlice<UInt8>
     package var agent: ArraySlice<UInt8>
+    /// The label of its place. Each command logs it among the options of its own level.
+    package var place: [UInt8]?
 
-    package init(ip: ArraySlice<UInt8> = [], agent: ArraySlice<UInt8> = []) {
+    package init(ip: ArraySlice<UInt8> = [], agent: ArraySlice<UInt8> = [], place: [UInt8]? = nil) {
+        self.place = place
         self.ip = ip
         self.agent = agent
     }

@@ -46,10 +46,8 @@ package struct RefreshSession: Equatable, Sendable {
     package var isTentative = false
     /// When the newest pair that the client knows was issued.
     package var knownIssue: MachineTime?
-    /// The label of the client's place.
-    package var place: [UInt8]?
 
-    var level: ClusterLevel { knownIssue == nil && place == nil ? .third : .fourth }
+    var level: ClusterLevel { knownIssue == nil && client.place == nil ? .third : .fourth }
     var isLogin: Bool { assurance != nil || methods != nil }
 
     /// Returns why this request must not yet end the session or its newest pair.
@@ -84,10 +82,10 @@ extension RefreshSession {
         writer.writeOptional(key) { $0.write($1) }
         writer.writeOptional(assurance) { $0.write($1) }
         writer.writeOptional(methods) { $0.writeLengthPrefixed($1) }
-        let parts: UInt8 = (knownIssue == nil ? 0 : 2) | (place == nil ? 0 : 4)
+        let parts: UInt8 = (knownIssue == nil ? 0 : 2) | (client.place == nil ? 0 : 4)
         writer.write(parts | (isTentative ? 1 : 0))
         if let knownIssue { writer.writeVarint(knownIssue.millisecondsSince1970) }
-        if let place { writer.writeLengthPrefixed(place[...]) }
+        if let place = client.place { writer.writeLengthPrefixed(place[...]) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -107,7 +105,7 @@ extension RefreshSession {
         guard flags < 8 else { throw .unknownTag(flags) }
         isTentative = flags & 1 != 0
         if flags & 2 != 0 { knownIssue = try reader.readTime() }
-        if flags & 4 != 0 { place = try reader.readPlace() }
+        if flags & 4 != 0 { client.place = try reader.readPlace() }
     }
 }
 

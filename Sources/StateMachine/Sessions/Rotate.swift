@@ -66,7 +66,9 @@ package struct RotateSession: Equatable, Sendable {
 }
 
 extension RotateSession {
-    var level: ClusterLevel { methods == nil && seed == nil ? .first : .third }
+    var level: ClusterLevel {
+        client?.place != nil ? .placesAtRotations : methods == nil && seed == nil ? .first : .third
+    }
 
     func encode(into writer: inout ByteWriter) {
         writer.write(handle)
@@ -77,9 +79,10 @@ extension RotateSession {
         writer.writeVarint(grace.count)
         writer.writeOptional(assurance) { $0.write($1) }
         writer.writeOptional(client) { $0.write($1) }
-        guard level == .third else { return }
+        guard level >= .third else { return }
         writer.writeOptional(methods) { $0.writeLengthPrefixed($1) }
         writer.writeOptional(seed) { $0.write($1) }
+        if let place = client?.place { writer.writeLengthPrefixed(place[...]) }
     }
 
     init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
@@ -98,9 +101,12 @@ extension RotateSession {
         )
         assurance = try reader.readFlag() ? try reader.readUInt8() : nil
         client = try reader.readFlag() ? try reader.readClient() : nil
-        guard level == .third else { return }
+        guard level >= .third else { return }
         methods = try reader.readOptionalLabel()
         seed = try reader.readFlag() ? try reader.readSeed() : nil
+        guard level >= .fifth else { return }
+        guard client != nil else { throw .invalid("a place without a client") }
+        client?.place = try reader.readPlace()
     }
 }
 
@@ -173,7 +179,9 @@ extension StateMachine {
             return .refused(refusal)
         }
         let isChainFull = old.rotations == Limits.rotations
-        guard !isChainFull || level.has(.unlimitedRotations) else { return .refused(.rotationLimitReached) }
+        guard !isChainFull || level.has(.unlimitedRotations) else {
+            return .refused(.rotationLimitReached)
+        }
         var view = successor(of: old, by: rotate)
         // A new address, user agent or list of methods may push the session over its size limit.
         guard view.bytes <= Limits.sessionBytes else { return .refused(.tooLarge) }
@@ -183,7 +191,10 @@ extension StateMachine {
             view = view.with(tail)
         }
         let link = link(from: old, by: rotate)
-        if rotate.isLogin { view = view.afterStepUp(of: old, from: rotate.client?.ip) }
+        if rotate.isLogin {
+            let label = policy(of: old).hasPlaces ? rotate.client?.place : nil
+            view = view.afterStepUp(of: old, from: rotate.client?.ip, label: label?[...] ?? [])
+        }
         view = retainingAgent(of: view)
         end(record, .rotated(link))
         let new = insertRecord(view.payload, deadline: view.timer)

@@ -17,8 +17,6 @@ package struct ValidateSession: Sendable {
     package var purpose: ValidatePurpose
     /// The client that presented the id.
     package var client: ClientInfo
-    /// The label of its place.
-    package let place: [UInt8]?
     /// Whether the client may have given the request up (`Dispatcher+Presence`).
     package var isTentative: Bool
 
@@ -28,14 +26,12 @@ package struct ValidateSession: Sendable {
         digest: SecretDigest,
         purpose: ValidatePurpose,
         client: ClientInfo = ClientInfo(),
-        place: [UInt8]? = nil,
         isTentative: Bool = false
     ) {
         self.handle = handle
         self.digest = digest
         self.purpose = purpose
         self.client = client
-        self.place = place
         self.isTentative = isTentative
     }
 
@@ -257,7 +253,7 @@ package struct Validation: Sendable {
         _ view: SessionView,
         _ now: MachineTime
     ) {
-        let check = view.checkPlace(label: request.place, ip: request.client.ip, at: now)
+        let check = view.checkPlace(label: request.client.place, ip: request.client.ip, at: now)
         placeAlert = check.alert
         guard check.isVisitDue, request.purpose == .use, followUp != .logTime else { return }
         followUp = .logVisit(and: followUp)

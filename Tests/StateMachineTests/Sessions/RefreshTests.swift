@@ -140,6 +140,23 @@ struct RefreshTests {
         )
     }
 
+    @Test("the place of a rotation needs level 5, and survives the log")
+    func fifthLevel() {
+        let handle = SessionHandle(high: 1, low: 2)
+        var rotate = RotateSession(
+            handle: handle,
+            digest: digest(1),
+            successor: handle,
+            successorDigest: digest(2),
+            sealedSecret: [],
+            grace: .zero
+        )
+        rotate.client = ClientInfo(ip: [49], agent: [97], place: [65])
+        let entry = EntryPayload.decode(EntryPayload.encode(time: .zero, [.rotate(rotate)])[...])
+        #expect(entry.commands == [.rotate(rotate)])
+        #expect(entry.commands.map(\.level) == [.fifth])
+    }
+
     @Test("the options of level 4 need that level, and survive the log")
     mutating func fourthLevel() throws {
         let first = FirstToken(family: token(-1), token: token(0))
@@ -159,7 +176,7 @@ struct RefreshTests {
         _ = machine.apply(.raiseLevel(.fourth))
         var browser = login(1, "bob", idle: 30 * minute)
         browser.isBindable = true
-        (policy.hasPlaces, request.place) = (true, [65])
+        (policy.hasPlaces, request.client.place) = (true, [65])
         for command in [
             Command.create(create), .create(browser), .refresh(request), .setPolicy(policy),
             .bind(bind),

@@ -64,7 +64,7 @@ struct ClientRequest {
                     handle: proof.handle,
                     digest: proof.digest,
                     purpose: proof.purpose,
-                    place: place,
+                    client: ClientInfo(place: place),
                     isTentative: proof.isTentative
                 )
             )

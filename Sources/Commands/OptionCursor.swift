@@ -1,0 +1,54 @@
+// Walks through the options of a request: keywords in any letter case, each with its values.
+//
+//     var option = OptionCursor(frame, from: 3)
+//     while option.next() {
+//         switch option {
+//         case "NOTOUCH": ...
+//         case "IP": ip = try label(frame, option.value())
+//         default: throw .syntax
+
+import HoldfastWire
+
+struct OptionCursor {
+    let frame: RequestFrame
+    /// The position of the current keyword.
+    private(set) var index = 0
+    private var rest: Int
+    private let end: Int
+
+    init(_ frame: RequestFrame, from start: Int, to end: Int? = nil) {
+        self.frame = frame
+        rest = start
+        self.end = end ?? frame.count
+    }
+
+    /// Moves to the next keyword. Returns `false` if there is none.
+    mutating func next() -> Bool {
+        index = rest
+        rest += 1
+        return index < end
+    }
+
+    func hasValues(_ count: Int = 1) -> Bool { rest + count <= end }
+
+    /// Takes the next `count` values of the keyword, and returns the position of the first.
+    mutating func value(count: Int = 1) throws(ErrorReply) -> Int {
+        guard hasValues(count) else { throw .syntax }
+        defer { rest += count }
+        return rest
+    }
+
+    /// Takes all remaining arguments, at least one, and returns the position of the first.
+    mutating func values() throws(ErrorReply) -> Int { try value(count: max(1, end - rest)) }
+
+    /// Takes a value that is one of two words, and returns whether it is the first.
+    mutating func choose(_ yes: StaticString, or no: StaticString) throws(ErrorReply) -> Bool {
+        let index = try value()
+        guard frame.equals(index, yes) || frame.equals(index, no) else { throw .syntax }
+        return frame.equals(index, yes)
+    }
+
+    static func ~= (keyword: StaticString, cursor: OptionCursor) -> Bool {
+        cursor.frame.equals(cursor.index, keyword)
+    }
+}
