@@ -45,8 +45,8 @@ let product = """
     HoldfastTLS: Bytes NIOCore NIOSSL
     Transport: ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
-    ClusterStatus: Bytes ClusterConfig HoldfastWire NodeBasics RaftCore Sealing Transport \
-        NIOCore NIOPosix
+    ClusterStatus: Bytes ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
+        Transport NIOCore NIOPosix
     HoldfastServer: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
         NodeBasics NodeData PeerWire RaftCore Replica Requests Routing Scripting Sealing Secrets \
         SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix \

@@ -21,6 +21,18 @@ package enum JSON: Sendable, ExpressibleByDictionaryLiteral, ExpressibleByArrayL
         .integer(Int64(clamping: value))
     }
 
+    package static func number(_ value: (some BinaryInteger)?) -> JSON {
+        value.map { .integer(Int64(clamping: $0)) } ?? .null
+    }
+
+    package static func texts(_ values: [String]) -> JSON { .list(values.map { .text($0) }) }
+
+    /// Returns the members of two objects.
+    package static func + (left: JSON, right: JSON) -> JSON {
+        guard case .object(let first) = left, case .object(let second) = right else { return left }
+        return .object(first + second)
+    }
+
     package static func text(_ value: String?) -> JSON {
         value.map { .text($0 as String) } ?? .null
     }

@@ -77,7 +77,7 @@ package struct ClusterStatus: Sendable {
             return NodeReport(of: node, info)
         } catch {
             var report = NodeReport(of: node, InfoReply(""))
-            report.problem = "\(error)"
+            report.problem = error
             return report
         }
     }
@@ -93,7 +93,7 @@ package struct ClusterStatus: Sendable {
             report.name = node.name
             report.id = node.id
             report.address = node.address
-            report.problem = error.description
+            report.problem = error
             return report
         }
         return ClusterStatus(nodes: checked, groupCount: groupCount)
@@ -253,7 +253,7 @@ extension NodeReport {
 
     /// A short description of the node's state for operators.
     package var condition: String {
-        if let problem { return isMember ? problem : "not a member (\(problem))" }
+        if let problem { return isMember ? "\(problem)" : "not a member (\(problem))" }
         guard isMember else {
             // Only a node that was a member has applied entries.
             return groups.contains { $0.applied > 0 } ? "removed" : "not added yet"

@@ -26,9 +26,9 @@ package struct InfoReply {
         let reply = try await NodeProbe.send(node, ["INFO"], using: encryption, timeout: timeout)
         switch reply {
         case .bulk(let text): return InfoReply(String(decoding: text, as: UTF8.self))
-        case .error(let text): throw ProbeError(description: text)
+        case .error(let text): throw ProbeError(ErrorReply(text))
         default:
-            throw ProbeError(description: "sent an unexpected reply to INFO: is it holdfastd?")
+            throw ProbeError("sent an unexpected reply to INFO: is it holdfastd?")
         }
     }
 

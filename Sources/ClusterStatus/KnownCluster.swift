@@ -46,7 +46,7 @@ package struct KnownCluster: Sendable {
                 if error.isDenial { denial = error }
             }
         }
-        throw denial ?? ProbeError(description: problems.joined(separator: "; "))
+        throw denial ?? ProbeError(problems.joined(separator: "; "))
     }
 
     /// Throws unless the node answers, with its id and in this cluster. Call this before its other
@@ -70,7 +70,7 @@ package struct KnownCluster: Sendable {
     /// Returns the cluster with silent nodes at the addresses that the others list, which differ
     /// from the configuration until a node restarts with its new ports.
     package func locatingSilentNodes(of status: ClusterStatus) async -> KnownCluster {
-        var silent: [NodeID: String] = [:]
+        var silent: [NodeID: ProbeError] = [:]
         for node in status.nodes { silent[NodeID(node.id)] = node.problem }
         guard !silent.isEmpty else { return self }
         let listed = await MembershipView.fetch(self, following: false, skipping: silent).members
@@ -98,7 +98,7 @@ package struct KnownCluster: Sendable {
             cluster.nodes.append(member)
         }
         guard !cluster.nodes.isEmpty else {
-            throw ProbeError(description: "is not a member of any group yet; name another node")
+            throw ProbeError("is not a member of any group yet; name another node")
         }
         let info = try await InfoReply.fetch(node, using: encryption)
         cluster.id = info["cluster_id"].flatMap { ClusterID(text: $0) }

@@ -16,7 +16,7 @@ package struct MembershipView: Sendable {
     /// For each group, the leader's report; `nil` if no node claims to lead it.
     package var groups: [GroupMembers?]
     /// The error for each node without a report.
-    package var problems: [NodeID: String] = [:]
+    package var problems: [NodeID: ProbeError] = [:]
     /// The memory and the disk of each node that answered.
     package var resources: [NodeID: NodeReport] = [:]
 
@@ -26,7 +26,7 @@ package struct MembershipView: Sendable {
         _ cluster: KnownCluster,
         known: [NodeConfiguration] = [],
         following: Bool = true,
-        skipping: [NodeID: String] = [:]
+        skipping: [NodeID: ProbeError] = [:]
     ) async -> MembershipView {
         var view = MembershipView(groups: Array(repeating: nil, count: cluster.groupCount))
         view.problems = skipping
@@ -64,7 +64,7 @@ package struct MembershipView: Sendable {
             case .success(let (list, report)):
                 add(list, from: node)
                 resources[node.id] = report
-            case .failure(let error): problems[node.id] = error.description
+            case .failure(let error): problems[node.id] = error
             }
         }
         self.nodes = (self.nodes + nodes).sorted { $0.id < $1.id }
@@ -89,16 +89,18 @@ package struct MembershipView: Sendable {
     ) async throws(ProbeError) -> [GroupMembers] {
         let arguments = ["HOLDFAST", "MEMBERS", "LIST"]
         let reply = try await NodeProbe.send(node, arguments, using: encryption)
-        if case .error(let text) = reply { throw ProbeError(description: text) }
+        if case .error(let text) = reply { throw ProbeError(ErrorReply(text)) }
         guard let list = GroupMembers.all(reply) else {
-            throw ProbeError(description: "sent an unexpected reply: is it holdfastd?")
+            throw ProbeError("sent an unexpected reply: is it holdfastd?")
         }
         return list
     }
 
     package mutating func add(_ list: [GroupMembers], from node: NodeConfiguration) {
         guard list.count == groups.count else {
-            problems[node.id] = "has \(list.count) groups; the configuration says \(groups.count)"
+            problems[node.id] = ProbeError(
+                "has \(list.count) groups; the configuration says \(groups.count)"
+            )
             return
         }
         reports[node.id] = list

@@ -3,6 +3,7 @@
 // see the current state. If the calling task is cancelled, the call ends at once.
 
 package import ClusterConfig
+import HoldfastTLS
 package import HoldfastWire
 import NIOCore
 import NIOPosix
@@ -11,17 +12,38 @@ import RaftCore
 package import Transport
 
 /// The reason why a node did not answer.
-package struct ProbeError: Error, CustomStringConvertible {
-    package var description: String
+package struct ProbeError: Error, Hashable, CustomStringConvertible {
+    /// The causes that waiting does not remove.
+    package enum Cause: Sendable {
+        case login
+        /// The user's role does not allow the command.
+        case role
+        /// This process lacks what it needs to verify the node, or does not trust it.
+        case distrust
+        case otherCluster
+    }
 
-    package init(description: String) { self.description = description }
+    package var description: String
+    package var cause: Cause?
+
+    package init(_ description: String, cause: Cause? = nil) {
+        self.description = description
+        self.cause = cause
+    }
+
+    package init(_ reply: ErrorReply) {
+        description = reply.text
+        if reply.isDenial { cause = reply.code == "NOPERM" ? .role : .login }
+        if reply.message == TLSProblem.requiredMessage { cause = .distrust }
+    }
 
     /// Creates the error for a node that reports the cluster id `found`; `nil` if that is the
     /// expected one, or either is unknown. A node of the first release reports no id.
     init?(clusterID found: String, expected: String?) {
         guard let expected, !found.isEmpty, found != expected else { return nil }
+        cause = .otherCluster
         description =
-            "\(Self.otherCluster) \(found), not to \(expected): check its address and 'cluster-id'"
+            "belongs to cluster \(found), not to \(expected): check its address and 'cluster-id'"
     }
 
     /// Creates the error for a report that is not from the node that was asked. A replacement often
@@ -30,26 +52,15 @@ package struct ProbeError: Error, CustomStringConvertible {
         if let error = ProbeError(clusterID: report.clusterID, expected: cluster?.text) {
             self = error
         } else if let own = report.reportedID, own != report.id {
-            self.init(description: "id \(own) answers at the address of id \(report.id)")
+            self.init("id \(own) answers at the address of id \(report.id)")
         } else {
             return nil
         }
     }
 
-    private static let otherCluster = "belongs to cluster"
-
-    /// Whether the node belongs to another cluster.
-    package var isOtherCluster: Bool { description.utf8.starts(with: Self.otherCluster.utf8) }
-
-    /// Whether this process lacks what it needs to verify the node, or does not trust it.
-    package var isDistrust: Bool {
-        ["TLS cannot be used", "the node's certificate", "accepts TLS connections only"].contains {
-            description.contains($0)
-        }
-    }
-
-    /// Whether the node refused the login, or the command for this user. A retry does not help.
-    package var isDenial: Bool { ErrorReply(description).isDenial }
+    package var isDenial: Bool { cause == .login || cause == .role }
+    /// Whether the node runs, but the login or TLS fails.
+    package var isLockedOut: Bool { isDenial || cause == .distrust }
 }
 
 package enum NodeProbe {
@@ -73,14 +84,17 @@ package enum NodeProbe {
             return try await withTaskCancellationHandler {
                 try await reply.futureResult.get()
             } onCancel: {
-                reply.fail(ProbeError(description: "the request was cancelled"))
+                reply.fail(ProbeError("the request was cancelled"))
             }
         } catch let error as ProbeError {
             throw error
         } catch let error as Encryption.Failure {
-            throw ProbeError(description: "\(node.host):\(node.clusterPort): \(error)")
+            throw ProbeError(
+                "\(node.host):\(node.clusterPort): \(error)",
+                cause: error.isDistrust ? .distrust : nil
+            )
         } catch {
-            throw ProbeError(description: "\(node.host):\(node.clusterPort): not reachable")
+            throw ProbeError("\(node.host):\(node.clusterPort): not reachable")
         }
     }
 
@@ -102,7 +116,7 @@ package enum NodeProbe {
             switch result {
             case .success(let channel):
                 let timeout = channel.eventLoop.scheduleTask(in: limit) {
-                    reply.fail(ProbeError(description: "no reply in time"))
+                    reply.fail(ProbeError("no reply in time"))
                 }
                 reply.futureResult.whenComplete { _ in
                     timeout.cancel()

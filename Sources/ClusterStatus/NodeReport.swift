@@ -14,7 +14,7 @@ package struct NodeReport: Sendable {
     /// Host and cluster port.
     package var address = ""
     /// The reason why the node did not answer; `nil` if it did.
-    package var problem: String?
+    package var problem: ProbeError?
     /// `false` if the node was removed, or not added yet. Only `ClusterStatus` can know that.
     package var isMember = true
     package var version = ""

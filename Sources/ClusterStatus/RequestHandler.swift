@@ -73,14 +73,14 @@ final class RequestHandler: ChannelDuplexHandler {
                 error == .tooLarge
                 ? "sent a reply that is too large"
                 : "sent a reply that is not valid RESP: is it the cluster port of holdfastd?"
-            request?.reply.fail(ProbeError(description: problem))
+            request?.reply.fail(ProbeError(problem))
             context.close(promise: nil)
         }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         // This has no effect if the promise is already completed.
-        request?.reply.fail(ProbeError(description: "the connection closed before the reply"))
+        request?.reply.fail(ProbeError("the connection closed before the reply"))
         context.fireChannelInactive()
     }
 }

@@ -87,7 +87,7 @@ package struct UpgradeStatus: Sendable {
     /// Raises all groups to `target`, and returns the nodes that lag. Throws if refused.
     package func finalize(_ cluster: KnownCluster) async throws(ProbeError) -> [String] {
         guard let index = nodes.firstIndex(where: { $0.levels?.highestSupported == target }) else {
-            throw ProbeError(description: "no node answers")
+            throw ProbeError("no node answers")
         }
         let arguments = ["HOLDFAST", "UPGRADE", "FINALIZE"]
         let reply = try await NodeProbe.send(
@@ -96,19 +96,13 @@ package struct UpgradeStatus: Sendable {
             using: cluster.encryption,
             timeout: .seconds(30)
         )
-        if case .error(let text) = reply { throw ProbeError(description: text) }
+        if case .error(let text) = reply { throw ProbeError(ErrorReply(text)) }
         // Followers report the level a moment later, and until then `status` would ask for another
         // `finalize`. A node that lags longer does not undo the step.
-        let end = ContinuousClock.now + .seconds(5)
-        while true {
-            let lagging = await Self.fetch(from: cluster).nodes.filter {
-                $0.levels?.lowestActive != target
-            }
-            if lagging.isEmpty || ContinuousClock.now >= end || Task.isCancelled {
-                return lagging.map(\.name)
-            }
-            // Nothing announces that moment, so poll.
-            try? await Task.sleep(for: .milliseconds(50))
-        }
+        return await poll(for: .seconds(5)) {
+            await Self.fetch(from: cluster).nodes.filter { $0.levels?.lowestActive != target }
+        } until: {
+            $0.isEmpty
+        }.map(\.name)
     }
 }

@@ -33,14 +33,13 @@ package struct UserChangeWatch {
 
     /// Polls the nodes until each knows the change or is down, at most for `waitMax`.
     package mutating func wait(for cluster: KnownCluster) async {
-        let end = ContinuousClock.now + Self.waitMax
         var cluster = cluster
-        while true {
-            record(await ClusterStatus.fetch(cluster))
+        await poll(for: Self.waitMax, every: Self.interval) {
+            await ClusterStatus.fetch(cluster)
+        } until: { status in
+            record(status)
             cluster.nodes.removeAll { finished.contains($0.number) }
-            guard !cluster.nodes.isEmpty, ContinuousClock.now < end else { return }
-            // Nodes do not report what they have applied, so this polls them.
-            guard (try? await Task.sleep(for: Self.interval)) != nil else { return }
+            return cluster.nodes.isEmpty
         }
     }
 
@@ -62,7 +61,8 @@ package struct UserChangeWatch {
                 reasons[node.id] = nil
                 finished.insert(node.id)
             } else {
-                reasons[node.id] = "\(node.name): \(node.problem ?? "has not applied it yet")"
+                reasons[node.id] =
+                    "\(node.name): \(node.problem?.description ?? "has not applied it yet")"
                 // A node that answered a moment ago may only be busy.
                 if node.problem != nil, !hadAccepted.contains(node.id) { finished.insert(node.id) }
             }
@@ -72,7 +72,7 @@ package struct UserChangeWatch {
     private func hasChange(_ node: NodeReport) -> Bool {
         if let problem = node.problem {
             // The change has ended this process's own login, or has added the first user.
-            return hadAccepted.contains(node.id) && ProbeError(description: problem).isDenial
+            return hadAccepted.contains(node.id) && problem.isDenial
         }
         guard let target, let applied = node.groups.first?.applied else { return false }
         return applied >= target

@@ -71,7 +71,9 @@ extension HoldfastClient {
             }
             switch action {
             case .finish(let reply): return reply
-            case .fail(let error): throw error
+            case .fail(var error):
+                error.isLockedOut = node.admission.refusal != nil
+                throw error
             case .retry(let retry):
                 if var refusal = router.refusal(since: start) {
                     refusal.outcome = progress.outcome

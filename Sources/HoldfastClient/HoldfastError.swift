@@ -88,6 +88,8 @@ public struct HoldfastError: Error, Hashable, Sendable {
     public var message: String
     /// The server's error prefix if ``code`` is `refused`; otherwise `nil`.
     public var refusal: Refusal?
+    /// Whether the node of the last attempt refuses this client, or fails its checks.
+    package var isLockedOut = false
 
     /// Creates an error; useful in tests of code that calls this client.
     ///

@@ -14,6 +14,7 @@ import Glibc
 /// A fault of certificates or settings. Unlike after a lost connection, a retry does not help.
 package struct TLSProblem: Error, CustomStringConvertible {
     package let description: String
+    package private(set) var isAboutCertificate = false
 
     package init(_ description: String) { self.description = description }
 
@@ -29,6 +30,7 @@ package struct TLSProblem: Error, CustomStringConvertible {
                 self.init(
                     "the node's certificate is for other names or addresses, or for another node"
                 )
+                isAboutCertificate = true
             case .serverHostnameImpossibleToMatch:
                 self.init("a host name may have only letters, digits, '-' and '.'")
             default: return nil
@@ -42,6 +44,7 @@ package struct TLSProblem: Error, CustomStringConvertible {
         let has = { (reason: String) in stack.contains { $0.description.contains(reason) } }
         if has("CERTIFICATE_VERIFY_FAILED") {
             self.init(Self.distrust(of: try? pipeline.nioSSL_peerCertificate()))
+            isAboutCertificate = true
         } else if has("ALERT_HANDSHAKE_FAILURE") || has("WRONG_VERSION_NUMBER") {
             self.init("the port does not accept TLS, or none of the allowed ciphers")
         } else {

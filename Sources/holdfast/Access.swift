@@ -3,7 +3,6 @@
 // each request away from other clusters.
 
 import ClusterStatus
-import Glibc
 import HoldfastAdmin
 import HoldfastWire
 import NodeBasics
@@ -16,8 +15,7 @@ extension KnownCluster {
             return try await administer(arguments, since: 4, timeout: timeout)
         } catch {
             guard case .refused(let text) = error else { fail(.unavailable("\(error)")) }
-            reportError(text)
-            exit(1)
+            CommandFailure(text).exit()
         }
     }
 
@@ -28,10 +26,10 @@ extension KnownCluster {
     func requireAccess() async -> ClusterStatus {
         let status = await ClusterStatus.fetch(self)
         let errors = status.nodes.compactMap { node in
-            node.problem.map { (name: node.name, error: ProbeError(description: $0)) }
+            node.problem.map { (name: node.name, error: $0) }
         }
         guard errors.count == status.nodes.count else { return status }
-        if let other = errors.first(where: \.error.isOtherCluster) {
+        if let other = errors.first(where: { $0.error.cause == .otherCluster }) {
             let advice = "nothing was done: use the cluster's own configuration"
             fail(.configuration("\(other.name) \(other.error); \(advice)"))
         }
@@ -44,13 +42,12 @@ extension KnownCluster {
 extension ClusterStatus {
     /// What to check if nodes run, but the login or TLS fails.
     var accessAdvice: String? {
-        let errors = nodes.map { ProbeError(description: $0.problem ?? "") }
-        if errors.allSatisfy(\.isDenial) {
+        if nodes.allSatisfy({ $0.problem?.isDenial == true }) {
             return "every node refuses the login: check --user and the password, or that the "
                 + "nodes have the active key of this keys file"
         }
-        guard errors.contains(where: { $0.isDenial || $0.isDistrust }) else { return nil }
-        guard errors.allSatisfy(\.isDistrust) else {
+        guard nodes.contains(where: { $0.problem?.isLockedOut == true }) else { return nil }
+        guard nodes.allSatisfy({ $0.problem?.cause == .distrust }) else {
             return "some nodes run, but the login or TLS fails, so this view is incomplete: check "
                 + "their addresses; after a change of keys, see 'holdfast keys status'; a node "
                 + "with a new disk needs 'holdfast members replace'"
@@ -62,12 +59,12 @@ extension ClusterStatus {
 
 /// Reports that the cluster refused the login or the command, and ends with exit code 1.
 func failForDenial(_ error: ProbeError) -> Never {
-    let isForRole = ErrorReply(error.description).code == "NOPERM"
+    let isForRole = error.cause == .role
     let advice =
         isForRole
         ? "The user's role does not allow this; give a --user with the role operator"
         : "Check --user and the password, or the keys and 'cluster-id' of the configuration"
     let refused = isForRole ? "command" : "login"
-    reportError("the cluster refused the \(refused); nothing was done (\(error)). \(advice)")
-    exit(1)
+    CommandFailure("the cluster refused the \(refused); nothing was done (\(error)). \(advice)")
+        .exit()
 }

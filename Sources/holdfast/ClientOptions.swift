@@ -1,9 +1,11 @@
 // The options of the commands that use the client library, and how those run and fail.
 
 import ArgumentParser
+import Bytes
 import HoldfastClient
 import HoldfastWire
 import Logging
+import NodeBasics
 
 /// The options of the commands on sessions.
 struct SessionOptionsGroup: ClientOptions {
@@ -64,17 +66,25 @@ extension ClientOptions {
                 logger: logger
             ) { try await body($0) }
         } catch let error as HoldfastError {
-            reportError(error.explanation)
-            if error.refusal == .otherCluster { throw ExitCode(78) }
-            throw ExitCode(error.code == .refused ? 1 : error.code == .invalidArgument ? 64 : 69)
+            let text = error.explanation
+            if error.refusal == .otherCluster { throw CommandFailure(.configuration(text)) }
+            if error.code == .refused { throw CommandFailure(text) }
+            throw CommandFailure(error.code == .invalidArgument ? .usage(text) : .unavailable(text))
         }
     }
 
-    func show(_ report: Report) { printOutput(json ? [report.json] : report.lines) }
+    func show(_ report: Report) { printOutput(json ? [report.json.encoded] : report.lines) }
+
+    func show(_ page: [Report], cursor: String?) {
+        guard json else {
+            return show(page + (cursor.map { [Report([("cursor", .text($0))])] } ?? []))
+        }
+        printOutput(json: ["cursor": .text(cursor), "sessions": .list(page.map(\.json))])
+    }
 
     func show(_ reports: [Report]) {
         if json {
-            printOutput("[" + reports.map(\.json).joined(separator: ",") + "]")
+            printOutput(json: .list(reports.map(\.json)))
         } else {
             printOutput(Array(reports.map(\.lines).joined(separator: [""])))
         }

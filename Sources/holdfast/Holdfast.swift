@@ -35,6 +35,19 @@ struct Holdfast: AsyncParsableCommand {
             ReportCommand.self, Tour.self,
         ]
     )
+
+    static func main() async {
+        do {
+            var command = try parseAsRoot()
+            guard var waiting = command as? any AsyncParsableCommand else {
+                return try command.run()
+            }
+            try await waiting.run()
+        } catch {
+            (error as? CommandFailure)?.exit()
+            exit(withError: error)
+        }
+    }
 }
 
 struct Nodes: ParsableCommand {
@@ -64,15 +77,14 @@ struct Ready: AsyncParsableCommand {
 
     func run() async throws {
         let known = await cluster.discover()
-        let status = await afterHandOvers {
+        let status = await poll {
             await ClusterStatus.fetchAllMembers(known)
-        } isSettled: {
+        } until: {
             $0.isReady || $0.nodes.contains { $0.problem != nil || $0.isStopping }
         }
         let notReadyReasons = status.notReadyReasons
         guard notReadyReasons.isEmpty else {
-            reportError("not ready: \(notReadyReasons.joined(separator: "; "))")
-            throw ExitCode(1)
+            throw CommandFailure("not ready: \(notReadyReasons.joined(separator: "; "))")
         }
     }
 }
@@ -96,9 +108,9 @@ struct Leader: AsyncParsableCommand {
 
     func run() async throws {
         let known = await cluster.discover().withAllMembers()
-        let status = await afterHandOvers {
+        let status = await poll {
             await known.requireAccess()
-        } isSettled: {
+        } until: {
             $0.hasAllLeaders || $0.nodes.allSatisfy { $0.problem != nil }
         }
         let isTogether = status.nodes.contains(where: \.isTogether)
@@ -109,8 +121,7 @@ struct Leader: AsyncParsableCommand {
             reportError("this is for sessions; for a Redis key, pass --database")
         }
         guard let leader = status.leader(of: group) else {
-            reportError("group \(group) has no reachable leader; check 'holdfast status'")
-            throw ExitCode(1)
+            throw CommandFailure("group \(group) has no reachable leader; check 'holdfast status'")
         }
         printOutput(leader.name)
     }

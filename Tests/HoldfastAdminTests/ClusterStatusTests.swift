@@ -1,6 +1,7 @@
 // Tests the status that operators see, from the INFO replies of nodes.
 
 import ClusterConfig
+import HoldfastWire
 import RaftCore
 import Testing
 
@@ -21,7 +22,7 @@ struct ClusterStatusTests {
         lines += ["node:\(id)", "disk:ok", "groups_repairing:0"]
         for (number, group) in groups.enumerated() { lines.append("group\(number):\(group)") }
         var status = NodeReport(of: address(id), InfoReply(lines.joined(separator: "\r\n")))
-        status.problem = problem
+        status.problem = problem.map { ProbeError(ErrorReply($0)) }
         return status
     }
 

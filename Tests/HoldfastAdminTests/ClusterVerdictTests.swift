@@ -20,7 +20,7 @@ struct ClusterVerdictTests {
             }
             let lines = text == "down" ? [] : groups + words.dropFirst(2)
             var report = NodeReport(of: address(id), InfoReply(lines.joined(separator: "\r\n")))
-            if text == "down" { report.problem = "not reachable" }
+            if text == "down" { report.problem = ProbeError("not reachable") }
             return report
         }
         return ClusterStatus(nodes: reports, groupCount: 2)

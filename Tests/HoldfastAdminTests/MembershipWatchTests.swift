@@ -225,7 +225,7 @@ struct MembershipDriverTests {
             BackupRun.noLeaderReason(ClusterStatus(nodes: [node], groupCount: 1))
         }
         #expect(reason() == "no node leads it")
-        node.problem = "wrong password"
+        node.problem = ProbeError("wrong password")
         #expect(reason() == "no node that answers leads it (n1: wrong password)")
     }
 

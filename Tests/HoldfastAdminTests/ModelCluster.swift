@@ -113,7 +113,7 @@ final class ModelCluster {
         view.nodes = configuration.nodes
         for node in view.nodes {
             if down.contains(node.id) {
-                view.problems[node.id] = "down"
+                view.problems[node.id] = ProbeError("down")
             } else {
                 view.reports[node.id] = reports
             }

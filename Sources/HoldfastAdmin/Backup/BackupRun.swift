@@ -106,7 +106,7 @@ package struct BackupRun {
             }
             guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
             status = await ClusterStatus.fetch(anyCluster)
-            if status.nodes.allSatisfy({ ProbeError(description: $0.problem ?? "").isDenial }) {
+            if status.nodes.allSatisfy({ $0.problem?.isDenial == true }) {
                 break
             }
             guard let leader = status.leader(of: group),

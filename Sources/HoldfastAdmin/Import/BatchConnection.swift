@@ -50,7 +50,7 @@ struct BatchConnection: Sendable {
                 }.get()
         } catch {
             throw ProbeError(
-                description: "\(name): \((error as? TLSProblem)?.description ?? "not reachable")"
+                "\(name): \((error as? TLSProblem)?.description ?? "not reachable")"
             )
         }
         do {
@@ -60,10 +60,10 @@ struct BatchConnection: Sendable {
             let advice =
                 !url.usesTLS
                 ? "If the port has TLS, use rediss://"
-                : error.isDistrust
+                : error.cause == .distrust
                     ? "--source-ca sets the authority, and --source-name the expected name"
                     : tls.advice
-            throw ProbeError(description: "\(error). \(advice)")
+            throw ProbeError("\(error). \(advice)")
         }
         if let password = url.password {
             try await require(words("AUTH", (url.user.map { [$0] } ?? []) + [password]))
@@ -87,7 +87,7 @@ struct BatchConnection: Sendable {
                 on: loop,
                 { [failure] in BatchHandler(failure) }
             ).get()
-        else { throw ProbeError(description: "\(name): its standalone port is not reachable") }
+        else { throw ProbeError("\(name): its standalone port is not reachable") }
         channel = opened
         // A command on keys waits until the node knows whether it needs a login.
         let first = ["TYPE", ""]
@@ -109,7 +109,7 @@ struct BatchConnection: Sendable {
         guard !commands.isEmpty else { return [] }
         let replies = channel.eventLoop.makePromise(of: [RESPValue].self)
         let timeout = channel.eventLoop.scheduleTask(in: Self.timeout) {
-            replies.fail(ProbeError(description: "no reply in time"))
+            replies.fail(ProbeError("no reply in time"))
         }
         defer { timeout.cancel() }
         channel.writeAndFlush(Batch(commands: commands, replies: replies)).cascadeFailure(
@@ -118,10 +118,11 @@ struct BatchConnection: Sendable {
         do {
             return try await replies.futureResult.get()
         } catch {
-            let cause = failure.withLockedValue { $0 } ?? error as? ProbeError
+            let first = failure.withLockedValue { $0 } ?? error as? ProbeError
             close()
             throw ProbeError(
-                description: "\(name): \(cause?.description ?? "the connection was lost")"
+                "\(name): \(first?.description ?? "the connection was lost")",
+                cause: first?.cause
             )
         }
     }
@@ -135,7 +136,7 @@ struct BatchConnection: Sendable {
     }
 
     func refusal(_ error: ErrorReply) -> ProbeError {
-        ProbeError(description: "\(name) replied: \(isSource ? Self.explain(error) : error.text)")
+        ProbeError("\(name) replied: \(isSource ? Self.explain(error) : error.text)")
     }
 
     /// Replaces the text of a source's error, which may quote a key or the password.
@@ -202,20 +203,22 @@ private final class BatchHandler: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        end(
-            TLSProblem(error, in: context.pipeline.syncOperations)?.description
-                ?? "the connection was lost",
-            context
-        )
+        let problem = TLSProblem(error, in: context.pipeline.syncOperations)
+        let cause: ProbeError.Cause? = problem?.isAboutCertificate == true ? .distrust : nil
+        end(problem?.description ?? "the connection was lost", context, cause: cause)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         end("the connection was closed", context)
     }
 
-    private func end(_ reason: String, _ context: ChannelHandlerContext) {
-        failure.withLockedValue { $0 = $0 ?? ProbeError(description: reason) }
-        batch.take()?.replies.fail(ProbeError(description: reason))
+    private func end(
+        _ reason: String,
+        _ context: ChannelHandlerContext,
+        cause: ProbeError.Cause? = nil
+    ) {
+        failure.withLockedValue { $0 = $0 ?? ProbeError(reason, cause: cause) }
+        batch.take()?.replies.fail(ProbeError(reason))
         context.close(promise: nil)
     }
 }

@@ -72,7 +72,7 @@ package final class Import {
                 return
             }
             throw ProbeError(
-                description: "the import has also copied keys that --match excludes, and it can "
+                "the import has also copied keys that --match excludes, and it can "
                     + "only end for all; nothing was done. After the last source, run --finish "
                     + "without --match"
             )
@@ -214,7 +214,7 @@ package final class Import {
             let lack =
                 survey.copies == 0 ? "" : " It lacks \(missing) of \(survey.copies) copied keys."
             throw ProbeError(
-                description: "\(cause); nothing was done.\(lack) Check the URL. If this source "
+                "\(cause); nothing was done.\(lack) Check the URL. If this source "
                     + "has the current data, add --new-source. With several sources, give each "
                     + "its --match"
             )
@@ -225,7 +225,7 @@ package final class Import {
                 + "another source may undo earlier logouts unnoticed"
             guard !acceptsNewSource || preference == .source else {
                 throw ProbeError(
-                    description: "\(text); nothing was done. To accept that, add --prefer source"
+                    "\(text); nothing was done. To accept that, add --prefer source"
                 )
             }
             if target.hasReceipts { onWarning?(text) }
@@ -237,7 +237,7 @@ package final class Import {
     private func refuseIfEmptied(_ survey: CopySurvey, effect: String) throws(ProbeError) {
         guard survey.isEmptied, preference == nil else { return }
         throw ProbeError(
-            description: "the source lacks \(survey.deletions) of \(survey.copies) keys, so it "
+            "the source lacks \(survey.deletions) of \(survey.copies) keys, so it "
                 + "may have lost its data; \(effect). Check the URL. Add --prefer cluster to keep "
                 + "their copies, or --prefer source to delete them"
         )

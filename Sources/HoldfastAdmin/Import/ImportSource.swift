@@ -85,7 +85,7 @@ final class ImportSource {
     private static func masters(_ reader: KeyReader) async throws(ProbeError) -> [SourceNode] {
         guard let text = try await reader.send([words("CLUSTER NODES")])[0].bulkText else {
             throw ProbeError(
-                description: "\(reader.name) is part of a Redis Cluster, and does not list the "
+                "\(reader.name) is part of a Redis Cluster, and does not list the "
                     + "other masters; grant its user +cluster|nodes"
             )
         }
@@ -94,7 +94,7 @@ final class ImportSource {
 
     /// A scan misses a key that moves to a master that it has passed.
     private static let unsettled = ProbeError(
-        description: "the source is a Redis Cluster whose slots are moving or have no master, so "
+        "the source is a Redis Cluster whose slots are moving or have no master, so "
             + "keys could be missed; import after its resharding or failover has ended"
     )
 
@@ -105,10 +105,10 @@ final class ImportSource {
         let keyCount = new.identity == nil && new.problem == nil ? try await reader.count() : 0
         hasChanged =
             new.problem != nil || !new.continues(old) || 2 * keyCount < shards[index].keyCount
-        if let problem = new.problem { throw ProbeError(description: "\(reader.name) \(problem)") }
+        if let problem = new.problem { throw ProbeError("\(reader.name) \(problem)") }
         guard !hasChanged else {
             throw ProbeError(
-                description: "\(reader.name) was restarted, replaced or flushed during this "
+                "\(reader.name) was restarted, replaced or flushed during this "
                     + "run, or has reset its statistics or its replication id; check that it "
                     + "still has its keys"
             )

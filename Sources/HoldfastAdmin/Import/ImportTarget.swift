@@ -48,7 +48,7 @@ final class ImportTarget {
                 problems.append(error.description)
             }
         }
-        throw ProbeError(description: problems.joined(separator: "; "))
+        throw ProbeError(problems.joined(separator: "; "))
     }
 
     func begin(again: Bool) async throws(ProbeError) {
@@ -181,21 +181,21 @@ final class ImportTarget {
     private func refusal(_ error: ErrorReply) -> ProbeError {
         guard error.code != "OOM" else {
             return ProbeError(
-                description: "\(reader.name) replied: \(error.cause). This run is incomplete: "
+                "\(reader.name) replied: \(error.cause). This run is incomplete: "
                     + "its changes stay, but keys and logouts may be missing. Free memory "
                     + "or raise the limit"
             )
         }
         guard !error.isUnknownCommand else {
-            return ProbeError(description: "\(reader.refusal(error)); upgrade the cluster first")
+            return ProbeError("\(reader.refusal(error)); upgrade the cluster first")
         }
         guard error.code != "NOPERM" else {
-            return ProbeError(description: "\(reader.refusal(error)); use the role operator")
+            return ProbeError("\(reader.refusal(error)); use the role operator")
         }
         guard error == .importEnded else { return reader.refusal(error) }
         hasEnded = true
         return ProbeError(
-            description: "\(reader.refusal(error)). An import ends by --finish, FLUSHDB or "
+            "\(reader.refusal(error)). An import ends by --finish, FLUSHDB or "
                 + "a restore, after three days, or if the memory has no room for its "
                 + "marks, which a node logs"
         )

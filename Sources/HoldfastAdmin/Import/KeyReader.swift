@@ -146,7 +146,7 @@ final class KeyReader {
         guard case .array(let page) = reply, page.count == 2, case .bulk(let next) = page[0],
             case .array(let items) = page[1],
             let cursor = UInt64(String(decoding: next, as: UTF8.self))
-        else { throw ProbeError(description: "the reply to a scan is not that of Redis") }
+        else { throw ProbeError("the reply to a scan is not that of Redis") }
         return (
             items.compactMap { if case .bulk(let item) = $0 { Array(item) } else { nil } },
             "\(cursor)"

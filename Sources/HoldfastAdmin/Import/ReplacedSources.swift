@@ -28,7 +28,7 @@ struct ReplacedSources {
         )
         guard try await target.run([[command]]) == [.integer(1)] else {
             throw ProbeError(
-                description: "cannot record the new source: a client has written a key that "
+                "cannot record the new source: a client has written a key that "
                     + "begins with '\(Self.prefix)'; nothing was copied"
             )
         }

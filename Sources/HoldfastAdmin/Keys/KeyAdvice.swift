@@ -96,8 +96,7 @@ package struct KeyAdvice {
     }
 
     private static func toReachNodes(_ change: KeyChange, _ file: String) -> [Action] {
-        let errors = change.unknown.map { ProbeError(description: $0.problem) }
-        guard errors.contains(where: { $0.isDenial || $0.isDistrust }) else {
+        guard change.unknown.contains(where: \.problem.isLockedOut) else {
             return [Action(text: "Correct what is listed above. Replace a node that is lost.")]
         }
         guard let key = change.removed.last(where: { !change.file.all.contains($0) }) else {

@@ -21,7 +21,7 @@ package struct KeyChange: Hashable, Sendable {
     /// A node whose keys are unknown.
     package struct Unknown: Hashable, Sendable {
         package var name: String
-        package var problem: String
+        package var problem: ProbeError
     }
 
     package enum Step: Hashable, Sendable {
@@ -99,7 +99,8 @@ extension KeyChange {
         // A node that waits to be added needs the keys too; a removed one that is gone does not.
         for node in status.nodes where node.isMember || node.problem == nil {
             guard let keys = isAtRest ? node.atRestKeys : node.transportKeys else {
-                let problem = node.problem ?? "reports no keys: it has none, or needs an upgrade"
+                let problem =
+                    node.problem ?? ProbeError("reports no keys: it has none, or needs an upgrade")
                 unknown.append(Unknown(name: node.name, problem: problem))
                 continue
             }
@@ -109,7 +110,10 @@ extension KeyChange {
         }
         for id in status.unaskedMembers {
             unknown.append(
-                Unknown(name: "node \(id)", problem: "is a member, but not in the configuration")
+                Unknown(
+                    name: "node \(id)",
+                    problem: ProbeError("is a member, but not in the configuration")
+                )
             )
         }
     }

@@ -45,7 +45,7 @@ package struct KeySurvey {
         let ring = cluster.encryption.login.ring
         let inactive = (ring?.ids ?? []).map(\.id).filter { $0 != ring?.active }
         for other in inactive.reversed().compactMap({ try? ring?.activating($0) })
-        where nodes.contains(where: { ProbeError(description: $0.problem ?? "").isDenial }) {
+        where nodes.contains(where: { $0.problem?.isDenial == true }) {
             cluster.encryption.login.use(other)
             let again = await ClusterStatus.fetch(cluster, timeout: timeout).nodes
             nodes = zip(nodes, again).map { $0.problem == nil ? $0 : $1 }

@@ -202,7 +202,7 @@ final class LoadConnection: ChannelInboundHandler {
         // test.
         if case .error(let text) = reply, !["MOVED", "UNAVAILABLE"].contains(ErrorReply(text).code)
         {
-            milestones.connected.fail(ProbeError(description: text))
+            milestones.connected.fail(ProbeError(text))
             return finish(context)
         }
         milestones.connected.succeed()
@@ -282,7 +282,7 @@ final class LoadConnection: ChannelInboundHandler {
             return context.fireChannelInactive()
         }
         // This has no effect if a promise is already completed.
-        let error = ProbeError(description: "a node closed the connection")
+        let error = ProbeError("a node closed the connection")
         milestones.connected.fail(error)
         milestones.filled.fail(error)
         if stage != .finished {

@@ -58,7 +58,7 @@ package struct LoadTest: Sendable {
         leaders = keys.indices.map { status.leader(of: $0)?.id }
         assignKeys(leaders)
         guard targets.contains(where: { !$0.keys.isEmpty }) else {
-            throw ProbeError(description: status.notReadyReasons.joined(separator: "; "))
+            throw ProbeError(status.notReadyReasons.joined(separator: "; "))
         }
     }
 
@@ -123,7 +123,7 @@ package struct LoadTest: Sendable {
             return result
         } catch {
             start.fail(error)
-            throw error as? ProbeError ?? ProbeError(description: "\(error)")
+            throw error as? ProbeError ?? ProbeError("\(error)")
         }
     }
 
@@ -164,7 +164,7 @@ package struct LoadTest: Sendable {
             }
             .whenFailure { error in
                 if let reconnect { return reconnect() }
-                let error = ProbeError(description: "\(target.node.name): \(error)")
+                let error = ProbeError("\(target.node.name): \(error)")
                 milestones.connected.fail(error)
                 milestones.filled.fail(error)
                 milestones.result.fail(error)

@@ -182,7 +182,7 @@ struct MembershipDriver {
         // Ids are never reused. The leader refuses an id that is too low, with its own message.
         guard node.number > group.highestID else { return nil }
         guard let nodeReport = view.reports[node.id] else {
-            let problem = view.problems[node.id] ?? "not asked"
+            let problem = view.problems[node.id]?.description ?? "not asked"
             return "\(node.name) does not answer (\(problem)); start it with holdfastd --join, "
                 + "or with 'join: true' in its entry of the configuration"
         }

@@ -81,7 +81,7 @@ package struct Procedure {
     }
 
     /// Returns the nodes that the next view can do without: a lost node delays every question.
-    package func dispensable(in view: MembershipView) -> [NodeID: String] {
+    package func dispensable(in view: MembershipView) -> [NodeID: ProbeError] {
         guard let needed = rebalance?.voters, view.leaderless.isEmpty else { return [:] }
         return view.problems.filter { !needed.contains($0.key) }
     }
@@ -121,9 +121,7 @@ package struct Procedure {
         -> [GroupAction?]
     {
         if view.reports.isEmpty,
-            let denial = view.problems.values.sorted().first(where: {
-                ProbeError(description: $0).isDenial
-            })
+            let denial = view.problems.values.filter(\.isDenial).map(\.description).min()
         {
             return stop(.refused(denial))
         }

@@ -43,7 +43,8 @@ package struct Rebalance {
         let down = wanted.filter { !view.isAnswering($0) }
         func silence(_ ids: [NodeID]) -> String {
             ids.map {
-                "\(view.name(of: $0)) does not answer (\(view.problems[$0] ?? "no address"))"
+                let problem = view.problems[$0]?.description ?? "no address"
+                return "\(view.name(of: $0)) does not answer (\(problem))"
             }
             .joined(separator: ", ")
         }

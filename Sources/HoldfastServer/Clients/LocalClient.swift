@@ -67,7 +67,7 @@ final class LocalClient: Sendable {
 final class LocalCall: DispatchClient, TurnTaker {
     typealias Outcome = Result<RESPValue, ProbeError>
 
-    static let stopping = ProbeError(description: "the node is stopping")
+    static let stopping = ProbeError("the node is stopping")
     private static let needsConnection = RESPValue.error("ERR this command needs a connection")
 
     private let reactor: Reactor
@@ -131,7 +131,12 @@ final class LocalCall: DispatchClient, TurnTaker {
 
     private func admit(_ frame: RequestFrame, at now: Instant) {
         let request: ClientRequest
-        switch dispatcher.state.admit(frame, readAt: reactor.ticks, now: arrival, localReply: { _, _ in .null }) {
+        switch dispatcher.state.admit(
+            frame,
+            readAt: reactor.ticks,
+            now: arrival,
+            localReply: { _, _ in .null }
+        ) {
         case .run(let admitted): request = admitted
         case .refuse(let error, _): return end(.success(RESPValue(error)))
         case .queued, .hold: return end(.success(Self.needsConnection))
@@ -165,7 +170,7 @@ final class LocalCall: DispatchClient, TurnTaker {
         reactor.loop.assumeIsolatedUnsafeUnchecked().scheduleTask(deadline: due) { [self] in
             guard done != nil else { return }
             measure(RESPValue(.unknown("no reply in time")))
-            end(.failure(ProbeError(description: "no reply in time")))
+            end(.failure(ProbeError("no reply in time")))
         }
     }
 

@@ -55,7 +55,9 @@ extension Encryption {
                     channel.close(promise: nil)
                     // The node may not be configured for TLS yet, so try again without it.
                     if mode == .both { return connectPlaintext() }
-                    return loop.makeFailedFuture(Failure(description: "TLS failed: \(error)"))
+                    var failure = Failure(description: "TLS failed: \(error)")
+                    failure.isDistrust = (error as? TLSProblem)?.isAboutCertificate == true
+                    return loop.makeFailedFuture(failure)
                 }
         }
     }

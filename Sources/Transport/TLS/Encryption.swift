@@ -24,6 +24,8 @@ package final class Encryption: Sendable {
     /// The reason why TLS cannot be used.
     package struct Failure: Error, CustomStringConvertible {
         package var description: String
+        /// Whether this process cannot verify the node, or does not trust it.
+        package var isDistrust = false
     }
 
     /// How to verify the other end of a connection that this process opens.
@@ -129,7 +131,9 @@ package final class Encryption: Sendable {
                 TLSContexts(outbound: try TLSContexts.makeOutbound(authorities, as: nil))
             )
         } catch {
-            contexts = .failure(Failure(description: "TLS cannot be used: \(error)"))
+            contexts = .failure(
+                Failure(description: "TLS cannot be used: \(error)", isDistrust: true)
+            )
         }
         self.init(
             transport: configuration.tlsTransport,

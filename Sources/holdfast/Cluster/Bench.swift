@@ -1,6 +1,7 @@
 // Implements `holdfast bench`: measures a cluster's throughput and latency.
 
 import ArgumentParser
+import Bytes
 import ClusterStatus
 import HoldfastAdmin
 import NodeBasics
@@ -103,11 +104,10 @@ struct Bench: AsyncParsableCommand {
         } catch {
             fail(.unavailable("\(error)"))
         }
-        printOutput(json ? [jsonText(result)] : lines(result))
+        printOutput(json ? [figures(of: result).encoded] : lines(result))
         let problems = result.problems
         guard problems.isEmpty else {
-            reportError(problems.joined(separator: "; "))
-            throw ExitCode(1)
+            throw CommandFailure(problems.joined(separator: "; "))
         }
     }
 
@@ -152,24 +152,30 @@ struct Bench: AsyncParsableCommand {
         return "\(hundredths / 100).\(rest < 10 ? "0" : "")\(rest)"
     }
 
-    private func jsonText(_ result: LoadResult) -> String {
+    private func figures(of result: LoadResult) -> JSON {
         let seconds = result.running / .seconds(1)
-        let parts = workload.kinds.map { kind in
+        let parts = workload.kinds.map { kind -> (String, JSON) in
             let latencies = result[kind]
             let rate = Int((Double(latencies.count) / seconds).rounded())
-            return "\"\(kind)\":{\"perSecond\":\(rate)"
-                + ",\"count\":\(latencies.count),\"medianMicroseconds\":\(latencies.permille(500))"
-                + ",\"p99Microseconds\":\(latencies.permille(990))"
-                + ",\"p999Microseconds\":\(latencies.permille(999))"
-                + ",\"longestMicroseconds\":\(latencies.longest)}"
+            let figures: JSON = [
+                "perSecond": .number(rate), "count": .number(latencies.count),
+                "medianMicroseconds": .number(latencies.permille(500)),
+                "p99Microseconds": .number(latencies.permille(990)),
+                "p999Microseconds": .number(latencies.permille(999)),
+                "longestMicroseconds": .number(latencies.longest),
+            ]
+            return ("\(kind)", figures)
         }
-        let errors = result.errors.sorted { $0.key < $1.key }
-            .map { "\($0.key.quoted):\($0.value)" }
-            .joined(separator: ",")
-        return "{\(parts.joined(separator: ",")),\"errors\":{\(errors)}"
-            + ",\"redirected\":\(result.redirected),\"lostConnections\":\(result.lost)"
-            + ",\"unanswered\":\(result.unanswered),\"wrongReplies\":\(result.wrongReplies)"
-            + ",\"connectedAfterMicroseconds\":\(Int(result.connecting / .microseconds(1)))}"
+        let errors = result.errors.sorted { $0.key < $1.key }.map {
+            ($0.key, JSON.number($0.value))
+        }
+        let totals: JSON = [
+            "errors": .object(errors), "redirected": .number(result.redirected),
+            "lostConnections": .number(result.lost), "unanswered": .number(result.unanswered),
+            "wrongReplies": .number(result.wrongReplies),
+            "connectedAfterMicroseconds": .number(Int(result.connecting / .microseconds(1))),
+        ]
+        return .object(parts) + totals
     }
 }
 

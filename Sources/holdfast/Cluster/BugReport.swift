@@ -10,6 +10,7 @@ import Glibc
 import HoldfastAdmin
 import HoldfastWire
 import LogStore
+import NodeBasics
 import Sealing
 
 struct ReportCommand: AsyncParsableCommand {
@@ -37,8 +38,7 @@ struct ReportCommand: AsyncParsableCommand {
         let now = CreationTime.now
         let path = file ?? "holdfast-report-\(now.unixSeconds).json"
         guard path == "-" || access(path, F_OK) != 0 else {
-            reportError("\(path) exists; name a new file")
-            throw ExitCode(74)
+            throw CommandFailure(.disk("\(path) exists; name a new file"))
         }
         let known = await cluster.connect().withAllMembers()
         let status = await ClusterStatus.fetch(known)
@@ -57,8 +57,7 @@ struct ReportCommand: AsyncParsableCommand {
         do {
             try DurableFile.replace(path, with: Array((report.encoded + "\n").utf8))
         } catch {
-            reportError("\(error)")
-            throw ExitCode(74)
+            throw CommandFailure(.disk("\(error)"))
         }
         let answered = nodes.count { _, part in
             guard case .object(let members) = part else { return false }

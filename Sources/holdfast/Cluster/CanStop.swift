@@ -1,6 +1,7 @@
 // Implements `holdfast can-stop`, for operators and scripts that restart nodes one by one.
 
 import ArgumentParser
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
@@ -56,19 +57,15 @@ struct CanStop: AsyncParsableCommand {
             unfit: Set(unfit.map { NodeID($0.id) })
         )
         if json {
-            let reasons = obstacles.map(\.quoted).joined(separator: ",")
-            let kind = zone == nil ? "node" : "zone"
-            printOutput(
-                "{\"\(kind)\":\(name.quoted),\"canStop\":\(obstacles.isEmpty)"
-                    + ",\"reasons\":[\(reasons)]}"
-            )
+            let verdict: JSON = ["canStop": .flag(obstacles.isEmpty), "reasons": .texts(obstacles)]
+            printOutput(json: [zone == nil ? "node" : "zone": .text(name)] + verdict)
         } else if obstacles.isEmpty {
             printOutput("\(name) can be stopped")
         }
         guard obstacles.isEmpty else {
             reportError("do not stop \(name): \(obstacles.joined(separator: "; "))")
             if let silence = status.silence { reportError(silence) }
-            throw ExitCode(1)
+            throw CommandFailure.negative
         }
     }
 

@@ -179,8 +179,7 @@ struct ChangeOptions: ParsableArguments {
         let view = await MembershipView.fetch(known)
         let members = view.members
         guard !members.isEmpty else {
-            reportError("nothing was done: no member answers\(view.causes)")
-            throw ExitCode(1)
+            throw CommandFailure("nothing was done: no member answers\(view.causes)")
         }
         let ids = Set(members.filter { $0.node?.name == node.name && $0.id != node.id }.map(\.id))
         if ids.count == 1, let id = ids.first { return id }
@@ -200,12 +199,11 @@ struct ChangeOptions: ParsableArguments {
         _ result: String
     ) async throws {
         let known = connection.cluster(of: configuration)
-        let problems = await known.requireAccess().nodes.map { $0.problem ?? "" }
-        if let first = problems.first,
-            problems.allSatisfy({ ProbeError(description: $0).isDistrust })
-        {
-            reportError("nothing was done: \(first). Without the keys, pass --ca and --user")
-            throw ExitCode(1)
+        let problems = await known.requireAccess().nodes.map(\.problem)
+        if let first = problems.first ?? nil, problems.allSatisfy({ $0?.cause == .distrust }) {
+            throw CommandFailure(
+                "nothing was done: \(first). Without the keys, pass --ca and --user"
+            )
         }
         var run = ProcedureRun(
             .members(goal, isForced: force),
@@ -226,7 +224,7 @@ struct ChangeOptions: ParsableArguments {
                     && ($0.host, $0.clusterPort) == (old.host, old.clusterPort)
             })
         {
-            try await known.waitUntilRemovalIsKnown(at: old)
+            await known.waitUntilRemovalIsKnown(at: old)
         }
         guard view.isPlaced else {
             let scope = goal.new == nil ? "any of the" : "all"
@@ -243,18 +241,18 @@ struct ChangeOptions: ParsableArguments {
 
 extension KnownCluster {
     /// Until a node notices its removal, it accepts clients whose requests stall or fail.
-    fileprivate func waitUntilRemovalIsKnown(at node: NodeConfiguration) async throws {
-        let deadline = ContinuousClock.now + .seconds(30)
+    fileprivate func waitUntilRemovalIsKnown(at node: NodeConfiguration) async {
         var isAnnounced = false
-        while let report = try? await identify(node) {
-            if report.hasLeft { return }
+        let report = await poll(for: .seconds(30), every: .milliseconds(250)) {
+            try? await identify(node)
+        } until: { report in
             // An older release reports neither its levels nor its removal.
-            guard report.levels != nil, ContinuousClock.now < deadline else { break }
+            guard let report, !report.hasLeft, report.levels != nil else { return true }
             if !isAnnounced { reportError("waiting until \(node.name) stops serving") }
             isAnnounced = true
-            // The node sends no notice, so ask again.
-            try await Task.sleep(for: .milliseconds(250))
+            return false
         }
+        guard report?.hasLeft != true else { return }
         reportError(
             "warning: \(node.name) (id \(node.number)) has not confirmed its removal. If it still "
                 + "runs, stop it: until it notices, clients may go on choosing it"

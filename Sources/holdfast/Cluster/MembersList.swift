@@ -2,6 +2,7 @@
 // a learner, and each group whose members are being changed.
 
 import ArgumentParser
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
@@ -22,13 +23,13 @@ struct MembersList: AsyncParsableCommand {
 
     func run() async throws {
         let known = await cluster.connect()
-        let view = await afterHandOvers {
+        let view = await poll {
             await MembershipView.fetch(known)
-        } isSettled: {
+        } until: {
             $0.groups.allSatisfy { $0 != nil }
         }
-        printOutput(json ? [view.json] : view.lines)
-        if view.groups.contains(where: { $0 == nil }) { throw ExitCode(1) }
+        printOutput(json ? [view.json.encoded] : view.lines)
+        if view.groups.contains(where: { $0 == nil }) { throw CommandFailure.negative }
     }
 }
 
@@ -51,7 +52,7 @@ extension MembershipView {
             let roles = roles(of: node.id)
             let learnerCount = roles.count { $0.isLearner }
             let leads = groups.count { $0?.leader == node.number }
-            let lacks = knownLag(of: node.id, in: groups) ?? "?"
+            let lacks = knownLag(of: node.id, in: groups)?.description ?? "?"
             lines.append(
                 "\(node.number)".padded(6) + node.name.padded(12)
                     + "\(node.host):\(node.clusterPort)".padded(24)
@@ -79,14 +80,14 @@ extension MembershipView {
     }
 
     /// Returns `nil` if the node has answered neither this tool nor one of these leaders.
-    private func knownLag(of id: NodeID, in groups: [GroupMembers?]) -> String? {
+    private func knownLag(of id: NodeID, in groups: [GroupMembers?]) -> UInt64? {
         let led = groups.compactMap(\.self)
         guard isAnswering(id) || !led.contains(where: { $0[id]?.match == 0 }) else { return nil }
-        return "\(led.reduce(0) { $0 &+ lag(of: id, in: $1) })"
+        return led.reduce(0) { $0 &+ lag(of: id, in: $1) }
     }
 
     private func state(of id: NodeID) -> String {
-        let reachability = isAnswering(id) ? "up" : problems[id] ?? "not asked"
+        let reachability = isAnswering(id) ? "up" : problems[id]?.description ?? "not asked"
         if isRemoved(id) {
             return "removed (\(reachability)), or skipped: it needs a higher id to join"
         }
@@ -100,29 +101,33 @@ extension MembershipView {
 
     private func describe(_ member: ListedMember, _ group: GroupMembers) -> String {
         var text = "\(member.role)"
-        let lacks = knownLag(of: member.id, in: [group]) ?? "?"
+        let lacks = knownLag(of: member.id, in: [group])?.description ?? "?"
         if lacks != "0" { text += ", lacks \(lacks)" }
         if let bytes = member.snapshotBytes { text += ", has \(bytes) bytes of a snapshot" }
         return text
     }
 
-    fileprivate var json: String {
-        let nodes = nodes.map { node in
-            "{\"id\":\(node.number),\"name\":\(node.name.quoted),\"up\":"
-                + "\(isAnswering(node.id)),\"removed\":\(isRemoved(node.id)),\"lacks\":"
-                + "\(knownLag(of: node.id, in: self.groups) ?? "null")}"
+    fileprivate var json: JSON {
+        let nodes = nodes.map { node -> JSON in
+            [
+                "id": .number(node.number), "name": .text(node.name),
+                "up": .flag(isAnswering(node.id)), "removed": .flag(isRemoved(node.id)),
+                "lacks": .number(knownLag(of: node.id, in: self.groups)),
+            ]
         }
-        let groups = groups.enumerated().map { number, group -> String in
-            guard let group else { return "{\"group\":\(number),\"leader\":null}" }
-            let members = group.members.map { member in
-                let lacks = knownLag(of: member.id, in: [group]) ?? "null"
-                return "{\"id\":\(member.id.rawValue),\"role\":\("\(member.role)".quoted)"
-                    + ",\"lacks\":\(lacks)}"
+        let groups = groups.enumerated().map { number, group -> JSON in
+            guard let group else { return ["group": .number(number), "leader": .null] }
+            let members = group.members.map { member -> JSON in
+                [
+                    "id": .number(member.id.rawValue), "role": .text("\(member.role)"),
+                    "lacks": .number(knownLag(of: member.id, in: [group])),
+                ]
             }
-            return "{\"group\":\(number),\"leader\":\(group.leader),\"term\":\(group.term)"
-                + ",\"members\":[\(members.joined(separator: ","))]}"
+            return [
+                "group": .number(number), "leader": .number(group.leader),
+                "term": .number(group.term), "members": .list(members),
+            ]
         }
-        return "{\"nodes\":[\(nodes.joined(separator: ","))]"
-            + ",\"groups\":[\(groups.joined(separator: ","))]}"
+        return ["nodes": .list(nodes), "groups": .list(groups)]
     }
 }

@@ -89,11 +89,9 @@ struct ProcedureRun {
             throw ExitCode.success
         case .misused(let text): fail(.usage(text))
         case .refused(let text):
-            reportError(text)
-            throw ExitCode(1)
+            throw CommandFailure(text)
         case .unfinished(let text):
-            reportError(text)
-            throw ExitCode(75)
+            throw CommandFailure(unfinished: text)
         }
     }
 }

@@ -18,9 +18,9 @@ struct Status: AsyncParsableCommand {
 
     func run() async throws {
         let known = await cluster.discover()
-        let status = await afterHandOvers(
+        let status = await poll(
             { await ClusterStatus.fetchAllMembers(known) },
-            isSettled: \.hasAllLeaders
+            until: \.hasAllLeaders
         )
         printOutput(json ? [status.json.encoded] : status.lines)
         for (zone, groups) in status.groupsThatDependOnAZone(known.nodes).sorted(by: {
@@ -33,7 +33,7 @@ struct Status: AsyncParsableCommand {
             )
         }
         for text in status.warnings where !json { reportError("warning: \(text)") }
-        if !status.hasAllLeaders { throw ExitCode(1) }
+        if !status.hasAllLeaders { throw CommandFailure.negative }
     }
 }
 

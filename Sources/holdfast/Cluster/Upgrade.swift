@@ -3,6 +3,7 @@
 // The cluster level is the version of the features in use.
 
 import ArgumentParser
+import Bytes
 import ClusterStatus
 import HoldfastAdmin
 import NodeBasics
@@ -36,7 +37,7 @@ struct UpgradeOptions: ParsableArguments {
     }
 
     func show(_ status: UpgradeStatus, _ target: UInt64) {
-        guard !json else { return printOutput(status.json) }
+        guard !json else { return printOutput(json: status.json) }
         printOutput("node        level   understands")
         for node in status.nodes {
             let levels = node.levels.map {
@@ -80,8 +81,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
         let (status, target) = await options.fetchStatus(cluster)
         if status.level != target {
             guard status.blockingNodes.isEmpty else {
-                reportError(status.advice(target))
-                throw ExitCode(1)
+                throw CommandFailure(status.advice(target))
             }
             do {
                 for name in try await status.finalize(cluster) {
@@ -90,11 +90,14 @@ struct UpgradeFinalize: AsyncParsableCommand {
                     )
                 }
             } catch {
-                reportError("\(error)")
-                throw ExitCode(1)
+                throw CommandFailure("\(error)")
             }
         }
-        printOutput(options.json ? "{\"level\":\(target)}" : "the cluster is at level \(target)")
+        printOutput(
+            ["level": .number(target)],
+            if: options.json,
+            else: "the cluster is at level \(target)"
+        )
     }
 }
 
@@ -117,15 +120,16 @@ extension UpgradeStatus {
             + "\(target); after that no node can return to the earlier release."
     }
 
-    fileprivate var json: String {
-        let nodes = nodes.map { node in
-            let levels = node.levels.map {
-                "\"level\":\($0.lowestActive),\"understands\":\($0.highestSupported)"
+    fileprivate var json: JSON {
+        let nodes = nodes.map { node -> JSON in
+            let levels: JSON? = node.levels.map {
+                ["level": .number($0.lowestActive), "understands": .number($0.highestSupported)]
             }
-            return "{\"name\":\(node.name.quoted),"
-                + (levels ?? "\"problem\":\((node.problem ?? "no answer").quoted)") + "}"
+            return ["name": .text(node.name)]
+                + (levels ?? ["problem": .text(node.problem ?? "no answer")])
         }
-        return "{\"level\":\(level ?? 1),\"latest\":\(target ?? 1)"
-            + ",\"nodes\":[\(nodes.joined(separator: ","))]}"
+        return [
+            "level": .number(level ?? 1), "latest": .number(target ?? 1), "nodes": .list(nodes),
+        ]
     }
 }

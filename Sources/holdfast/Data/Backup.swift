@@ -1,6 +1,7 @@
 // Implements `holdfast backup`: saves a cluster's sessions and values to a file or a pipe.
 
 import ArgumentParser
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import Glibc
@@ -112,8 +113,7 @@ struct Backup: AsyncParsableCommand {
             outgoing?.remove()
             switch error {
             case .cluster(let text):
-                reportError(text)
-                throw ExitCode(1)
+                throw CommandFailure(text)
             case .reason(let reason): fail(reason)
             }
         }
@@ -129,7 +129,7 @@ struct Backup: AsyncParsableCommand {
             for problem in pruning.problems { reportError("warning: \(problem)") }
             result.deleted = pruning.deleted
         }
-        let lines = json ? [result.json] : result.lines
+        let lines = json ? [result.json.encoded] : result.lines
         if isPipe { printToStandardError(lines) } else { printOutput(lines) }
     }
 
@@ -201,9 +201,10 @@ private struct Outcome {
             + deleted.map { "deleted \($0)" }
     }
 
-    var json: String {
-        "{\"file\":\(file.quoted),\"groups\":\(groups),\"bytes\":\(size)"
-            + ",\"recorded\":\(isRecorded)"
-            + ",\"deleted\":[\(deleted.map(\.quoted).joined(separator: ","))]}"
+    var json: JSON {
+        [
+            "file": .text(file), "groups": .number(groups), "bytes": .number(size),
+            "recorded": .flag(isRecorded), "deleted": .texts(deleted),
+        ]
     }
 }

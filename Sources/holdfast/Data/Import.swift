@@ -1,6 +1,7 @@
 // Implements `holdfast import`: copies the keys of a Redis server into the cluster.
 
 import ArgumentParser
+import Bytes
 import ClusterStatus
 import Glibc
 import HoldfastAdmin
@@ -171,13 +172,14 @@ struct ImportCommand: AsyncParsableCommand {
             defer { canRepeat = run.canRepeat }
             guard let url, !finish else {
                 guard try await run.finish() else {
-                    reportError(
+                    CommandFailure(
                         "no import is running in database \(number); --database names another one"
-                    )
-                    Glibc.exit(1)
+                    ).exit()
                 }
                 return printOutput(
-                    json ? "{\"finished\":true}" : "the import into database \(number) has ended"
+                    ["finished": .flag(true)],
+                    if: json,
+                    else: "the import into database \(number) has ended"
                 )
             }
             if compare {
@@ -192,7 +194,7 @@ struct ImportCommand: AsyncParsableCommand {
         }
         bar.clear()
         show(report)
-        if report.counts.keys.contains(where: \.isProblem) { throw ExitCode(1) }
+        if report.counts.keys.contains(where: \.isProblem) { throw CommandFailure.negative }
     }
 
     private func configure(_ run: Import) {
@@ -221,8 +223,8 @@ struct ImportCommand: AsyncParsableCommand {
                 (.skipped, "cannot be copied"), (.undecided, "are undecided, and were left alone"),
             ]
         guard !json else {
-            let members = results.map { "\"\($0.0.rawValue)\":\(report.counts[$0.0] ?? 0)" }
-            return printOutput("{\(members.joined(separator: ","))}")
+            let members = results.map { ($0.0.rawValue, JSON.number(report.counts[$0.0] ?? 0)) }
+            return printOutput(json: .object(members))
         }
         for (result, text) in results {
             let reasons = report.reasons[result, default: [:]].sorted { $0.key < $1.key }

@@ -1,6 +1,7 @@
 // Implements `holdfast restore`: creates a node's data directory for a new cluster from a backup.
 
 import ArgumentParser
+import Bytes
 import ClusterConfig
 import HoldfastAdmin
 import NodeBasics
@@ -143,7 +144,7 @@ struct RestoreCommand: ParsableCommand {
                     + "upgrade finalize' enables the newer features"
             )
         }
-        printOutput(json ? [summary.json(completeUntil)] : summary.lines(directory, ending))
+        printOutput(json ? [summary.json(completeUntil).encoded] : summary.lines(directory, ending))
     }
 
     private func ending() -> Restore.Ending {
@@ -202,11 +203,13 @@ extension Restore.Summary {
         return lines
     }
 
-    fileprivate func json(_ completeUntil: CreationTime?) -> String {
-        "{\"cluster\":\(cluster.quoted),\"takenAt\":\(takenAt),\"groups\":\(groupCount)"
-            + ",\"sessions\":\(sessions),\"values\":\(values),\"ended\":\(ended)"
-            + ",\"unknown\":\(unknown),\"state\":\(state.quoted)"
-            + ",\"database0\":\(firstDatabase.quoted),\"uncoveredKeys\":\(uncoveredKeys)"
-            + ",\"listCompleteUntil\":\(completeUntil?.unixSeconds.description ?? "null")}"
+    fileprivate func json(_ completeUntil: CreationTime?) -> JSON {
+        [
+            "cluster": .text(cluster), "takenAt": .number(takenAt), "groups": .number(groupCount),
+            "sessions": .number(sessions), "values": .number(values), "ended": .number(ended),
+            "unknown": .number(unknown), "state": .text(state), "database0": .text(firstDatabase),
+            "uncoveredKeys": .number(uncoveredKeys),
+            "listCompleteUntil": .number(completeUntil?.unixSeconds),
+        ]
     }
 }

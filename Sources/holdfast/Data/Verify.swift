@@ -1,6 +1,7 @@
 // Implements `holdfast verify`: checks a data directory. `VerifyBackup.swift` checks a backup.
 
 import ArgumentParser
+import Bytes
 import ClusterConfig
 import Glibc
 import HoldfastAdmin
@@ -80,8 +81,8 @@ struct Verify: AsyncParsableCommand {
             fail(reason)
         }
         bar.clear()
-        printOutput(json ? [check.json] : check.lines(path))
-        if !check.problems.isEmpty { throw ExitCode(65) }
+        printOutput(json ? [check.json.encoded] : check.lines(path))
+        if !check.problems.isEmpty { throw CommandFailure(.damage("")) }
     }
 }
 
@@ -122,15 +123,17 @@ extension DataCheck {
         return order.first { consequence in problems.contains { $0.consequence == consequence } }
     }
 
-    fileprivate var json: String {
-        let list = problems.map {
-            "{\"problem\":\($0.text.quoted),\"consequence\":\"\($0.consequence)\"}"
+    fileprivate var json: JSON {
+        let list: [JSON] = problems.map {
+            ["problem": .text($0.text), "consequence": .text("\($0.consequence)")]
         }
-        let node = owner.map { "\"node\":\($0.node),\"cluster\":\($0.cluster.quoted)," }
-        return "{\(node ?? "")\"groups\":\(groupCount),\"rows\":\(rows)"
-            + ",\"rowBytes\":\(rowBytes),\"entries\":\(entries)"
-            + ",\"snapshots\":\(snapshots),\"snapshotBytes\":\(snapshotBytes)"
-            + ",\"keys\":[\(keys.map(\.quoted).joined(separator: ","))],\"clear\":\(isClear)"
-            + ",\"sound\":\(problems.isEmpty),\"problems\":[\(list.joined(separator: ","))]}"
+        let node: JSON? = owner.map { ["node": .number($0.node), "cluster": .text($0.cluster)] }
+        let rest: JSON = [
+            "groups": .number(groupCount), "rows": .number(rows), "rowBytes": .number(rowBytes),
+            "entries": .number(entries), "snapshots": .number(snapshots),
+            "snapshotBytes": .number(snapshotBytes), "keys": .texts(keys), "clear": .flag(isClear),
+            "sound": .flag(problems.isEmpty), "problems": .list(list),
+        ]
+        return (node ?? [:]) + rest
     }
 }

@@ -1,6 +1,7 @@
 // Implements `holdfast verify` for a backup.
 
 import ArgumentParser
+import Bytes
 import ClusterStatus
 import HoldfastAdmin
 import NodeBasics
@@ -16,7 +17,7 @@ extension Verify {
         } catch .reason(let reason) {
             bar.clear()
             if json, case .damage(let text) = reason {
-                printOutput("{\"sound\":false,\"problems\":[{\"problem\":\(text.quoted)}]}")
+                printOutput(json: ["sound": .flag(false), "problems": [["problem": .text(text)]]])
             }
             fail(reason)
         }
@@ -25,15 +26,14 @@ extension Verify {
         if record {
             let known = await cluster.discover()
             if let reason = check.reasonNotToRecord(in: known) {
-                reportError(
+                throw CommandFailure(
                     "the backup is intact, but is not recorded: \(reason). Take a new backup of "
                         + "this cluster, or leave out --record"
                 )
-                throw ExitCode(1)
             }
             isRecorded = await known.recordBackup()
         }
-        printOutput(json ? [check.json(isRecorded)] : check.lines(input.name, isRecorded))
+        printOutput(json ? [check.json(isRecorded).encoded] : check.lines(input.name, isRecorded))
     }
 }
 
@@ -46,9 +46,12 @@ extension BackupCheck {
         ]
     }
 
-    fileprivate func json(_ isRecorded: Bool) -> String {
-        "{\"cluster\":\(cluster.quoted),\"takenAt\":\(taken.unixSeconds),\"groups\":\(groupCount)"
-            + ",\"sessions\":\(sessions),\"values\":\(values),\"bytes\":\(byteCount)"
-            + ",\"recorded\":\(isRecorded),\"sound\":true,\"problems\":[]}"
+    fileprivate func json(_ isRecorded: Bool) -> JSON {
+        [
+            "cluster": .text(cluster), "takenAt": .number(taken.unixSeconds),
+            "groups": .number(groupCount), "sessions": .number(sessions), "values": .number(values),
+            "bytes": .number(byteCount), "recorded": .flag(isRecorded), "sound": .flag(true),
+            "problems": [],
+        ]
     }
 }

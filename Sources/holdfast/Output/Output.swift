@@ -20,6 +20,13 @@ func printOutput(_ lines: [String], adviceIfLost: String? = nil) {
 
 func printOutput(_ line: String) { printOutput([line]) }
 
+func printOutput(json: JSON) { printOutput(json.encoded) }
+
+/// Prints a result as JSON if the user has asked for that, and otherwise as a line of text.
+func printOutput(_ json: JSON, if isJSON: Bool, else line: String) {
+    printOutput(isJSON ? json.encoded : line)
+}
+
 /// Clears the terminal. The next `printOutput` reports a terminal that cannot be written.
 func clearScreen() { _ = writeOutput("\u{1b}[H\u{1b}[2J") }
 
@@ -41,10 +48,7 @@ func printToStandardError(_ lines: [String]) {
 }
 
 /// Prints the reason and ends the process with its exit code.
-func fail(_ reason: FatalReason) -> Never {
-    reportError(reason.message)
-    exit(reason.exitCode)
-}
+func fail(_ reason: FatalReason) -> Never { CommandFailure(reason).exit() }
 
 /// Returns whether the program that reads the output, such as `head`, has ended.
 func isOutputClosed() -> Bool {
@@ -58,8 +62,6 @@ extension String {
         self + String(repeating: " ", count: max(1, width - count))
     }
 
-    /// The text as a JSON string.
-    var quoted: String { JSON.quote(self) }
 }
 
 /// Returns the lines of a table whose rows have the same length.

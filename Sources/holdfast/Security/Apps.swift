@@ -132,8 +132,7 @@ struct AppsEmpty: AsyncParsableCommand {
         let before = try await find(in: cluster)
         let amount = "\(before.sessions) sessions and \(before.keys) keys"
         guard yes else {
-            reportError("'\(name)' has \(amount); add --yes to delete them")
-            throw ExitCode(1)
+            throw CommandFailure("'\(name)' has \(amount); add --yes to delete them")
         }
         reportError("deleting \(amount) of '\(name)'")
         for _ in 0..<Self.passesMax {
@@ -142,14 +141,12 @@ struct AppsEmpty: AsyncParsableCommand {
             guard left.sessions + left.keys == 0 else { continue }
             return printOutput(options.json ? left.json.encoded : "\(name) is empty")
         }
-        reportError("'\(name)' still gets new data; disable its users, and run this again")
-        throw ExitCode(1)
+        throw CommandFailure("'\(name)' still gets new data; disable its users, and run this again")
     }
 
     private func find(in cluster: KnownCluster) async throws -> ListedApp {
         if let app = await cluster.listing().apps.first(where: { $0.name == name }) { return app }
-        reportError("no application '\(name)'; see 'holdfast apps list'")
-        throw ExitCode(1)
+        throw CommandFailure("no application '\(name)'; see 'holdfast apps list'")
     }
 }
 
@@ -189,11 +186,10 @@ extension UserOptions {
         await known.warnOfRules(in: Set(old).symmetricDifference(new))
         let returned = settled.databasesWithKeys.filter { old.contains($0) && !new.contains($0) }
         guard !isForced, let database = returned.first else { return settled }
-        reportError(
+        throw CommandFailure(
             "the change is stored, but database \(database) got keys while it went to 'default'. "
                 + "If they belong to '\(name)', give it that database again"
         )
-        throw ExitCode(1)
     }
 }
 

@@ -100,8 +100,7 @@ struct AuditFollow: AsyncParsableCommand {
             let socket = SyslogSocket(syslog)
             try await follow(trail) { try await send(trail, by: socket) }
         } catch let error as AuditTrail.Failure {
-            reportError("\(error)")
-            throw ExitCode(74)
+            throw CommandFailure(.disk("\(error)"))
         }
     }
 
@@ -235,8 +234,7 @@ struct AuditVerify: ParsableCommand {
     }
 
     private func failVerification(_ text: String) -> Never {
-        reportError(text)
-        Glibc.exit(65)
+        fail(.damage(text))
     }
 }
 

@@ -4,6 +4,7 @@
 // They must never print a key, or destroy one.
 
 import ArgumentParser
+import Bytes
 import HoldfastAdmin
 import NodeBasics
 import Sealing
@@ -167,7 +168,7 @@ struct KeysList: ParsableCommand {
 
     func run() {
         let ring = keys.read()
-        printOutput(json ? [ring.json] : ring.lines)
+        printOutput(json ? [ring.json.encoded] : ring.lines)
     }
 }
 
@@ -237,8 +238,7 @@ struct KeysFile: ParsableArguments {
         do {
             ring = try change()
         } catch {
-            reportError("\(error)")
-            throw ExitCode(1)
+            throw CommandFailure("\(error)")
         }
         write(ring)
         return ring
@@ -260,12 +260,14 @@ extension KeyRing {
         return [header] + lines
     }
 
-    fileprivate var json: String {
-        let keys = ids.map { key in
-            "{\"id\":\("\(key.id)".quoted),\"created\":\("\(key.created)".quoted)"
-                + ",\"createdUnixSeconds\":\(key.created.unixSeconds)"
-                + ",\"active\":\(key.id == active)}"
+    fileprivate var json: JSON {
+        let keys = ids.map { key -> JSON in
+            [
+                "id": .text("\(key.id)"), "created": .text("\(key.created)"),
+                "createdUnixSeconds": .number(key.created.unixSeconds),
+                "active": .flag(key.id == active),
+            ]
         }
-        return "{\"active\":\("\(active)".quoted),\"keys\":[\(keys.joined(separator: ","))]}"
+        return ["active": .text("\(active)"), "keys": .list(keys)]
     }
 }

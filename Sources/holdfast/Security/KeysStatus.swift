@@ -39,29 +39,26 @@ struct KeysStatus: AsyncParsableCommand {
         let nodes = connection.cluster(of: configuration)
         let start = ContinuousClock.now
         var reported = ""
-        while true {
+        let (change, advice) = await poll(for: .seconds(timeout), every: .milliseconds(250)) {
             let survey = await KeySurvey(ring, in: keys.file, configuration, nodes)
-            let advice = KeyAdvice(survey, file: keys.file, config: cluster.path ?? "")
-            let elapsed = ContinuousClock.now - start
-            guard until != nil, survey.change.isUpToNodes, elapsed < .seconds(timeout) else {
-                return try finish(survey.change, advice)
-            }
-            if elapsed > .seconds(2), advice.state != reported {
+            return (survey.change, KeyAdvice(survey, file: keys.file, config: cluster.path ?? ""))
+        } until: { change, advice in
+            guard until != nil, change.isUpToNodes else { return true }
+            if ContinuousClock.now - start > .seconds(2), advice.state != reported {
                 reported = advice.state
                 reportError("waiting: \(reported)")
             }
-            // Nodes do not announce a change of their keys.
-            try await Task.sleep(for: .milliseconds(250))
+            return false
         }
+        try finish(change, advice)
     }
 
     private func finish(_ change: KeyChange, _ advice: KeyAdvice) throws {
         printOutput(json ? [change.json(advice).encoded] : change.lines(advice))
         if let until, advice.name != until.rawValue {
-            reportError("the next step is '\(advice.name)', not '\(until.rawValue)'")
-            throw ExitCode(1)
+            throw CommandFailure("the next step is '\(advice.name)', not '\(until.rawValue)'")
         }
-        if [.reachNodes, .otherFile].contains(change.next) { throw ExitCode(1) }
+        if [.reachNodes, .otherFile].contains(change.next) { throw CommandFailure.negative }
     }
 }
 
@@ -71,8 +68,7 @@ extension KeyChange {
         switch next {
         case .copy, .wait: true
         case .reachNodes:
-            !unknown.map { ProbeError(description: $0.problem) }
-                .contains { $0.isDenial || $0.isDistrust }
+            !unknown.contains(where: \.problem.isLockedOut)
         case .otherFile, .add, .rotateBack, .rotate, .remove, .done: false
         }
     }
@@ -88,7 +84,7 @@ extension KeyChange {
         var lines = ["".padded(12) + "active".padded(18) + "other keys".padded(18) + "data needs"]
         lines.append(row("the file", file, "-"))
         lines += nodes.map { row($0.name, $0.keys, $0.inUse.map(list) ?? "unknown") }
-        lines += unknown.map { $0.name.padded(12) + $0.problem }
+        lines += unknown.map { $0.name.padded(12) + $0.problem.description }
         lines += ["", advice.state]
         for (number, action) in zip(1..., advice.actions) {
             lines += ["\(number). \(action.text)"] + action.commands.map { "     " + $0 }
@@ -105,7 +101,7 @@ extension KeyChange {
             ]
         }
         let unknown = unknown.map {
-            ["name": .text($0.name), "problem": .text($0.problem)] as JSON
+            ["name": .text($0.name), "problem": .text($0.problem.description)] as JSON
         }
         let actions = advice.actions.map { action -> JSON in
             ["text": .text(action.text), "commands": .list(action.commands.map { .text($0) })]

@@ -2,6 +2,7 @@
 // node, which gets only a verifier.
 
 import ArgumentParser
+import Bytes
 import ClusterStatus
 import Commands
 import HoldfastAdmin
@@ -46,8 +47,7 @@ struct UserOptions: ParsableArguments {
             return try await body(Users(of: cluster))
         } catch {
             guard case .refused = error else { fail(.unavailable("\(error)")) }
-            reportError("\(error)")
-            throw ExitCode(1)
+            throw CommandFailure("\(error)")
         }
     }
 
@@ -61,8 +61,7 @@ struct UserOptions: ParsableArguments {
         let known = await cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
         guard try await run(on: known, change) else {
-            reportError(problem)
-            throw ExitCode(1)
+            throw CommandFailure(problem)
         }
         // Before the wait: an interruption must not lose a new password.
         show()
@@ -92,7 +91,7 @@ struct UserOptions: ParsableArguments {
     static func unknown(_ name: String) -> String { "no user '\(name)'; see 'holdfast users list'" }
 
     func show(_ name: String, _ successText: String) {
-        printOutput(json ? "{\"name\":\(name.quoted)}" : "\(name) \(successText)")
+        printOutput(["name": .text(name)], if: json, else: "\(name) \(successText)")
     }
 }
 
@@ -124,11 +123,12 @@ struct PasswordOptions: ParsableArguments {
     func show(_ name: String, _ password: String?, json: Bool, isSecond: Bool = false) {
         guard let password else {
             guard json || !quiet else { return }
-            return printOutput(json ? "{\"name\":\(name.quoted)}" : "\(name): done")
+            return printOutput(["name": .text(name)], if: json, else: "\(name): done")
         }
+        let object: JSON = ["name": .text(name), "password": .text(password)]
         let line =
             json
-            ? "{\"name\":\(name.quoted),\"password\":\(password.quoted)}"
+            ? object.encoded
             : quiet ? password : "the password of \(name), shown only now: \(password)"
         printOutput(
             [line],
@@ -360,12 +360,14 @@ struct UsersList: AsyncParsableCommand {
             try await users.list()
         }
         guard !options.json else {
-            let items = users.map { user in
-                "{\"name\":\(user.name.quoted),\"role\":\(user.role.quoted)"
-                    + ",\"enabled\":\(user.isEnabled),\"passwords\":\(user.passwordCount)"
-                    + (user.application.map { ",\"app\":\($0.quoted)}" } ?? "}")
+            let items = users.map { user -> JSON in
+                let item: JSON = [
+                    "name": .text(user.name), "role": .text(user.role),
+                    "enabled": .flag(user.isEnabled), "passwords": .number(user.passwordCount),
+                ]
+                return user.application.map { item + ["app": .text($0)] } ?? item
             }
-            return printOutput("{\"users\":[\(items.joined(separator: ","))]}")
+            return printOutput(json: ["users": .list(items)])
         }
         if users.isEmpty {
             printOutput("no users: clients need not log in")

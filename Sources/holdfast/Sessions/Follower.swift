@@ -27,7 +27,8 @@ struct Outage {
     var isRefused: Bool { firstRefusal != nil }
 
     mutating func reaction(to error: HoldfastError, at now: ContinuousClock.Instant) -> Reaction {
-        if error.isRefusal {
+        // Waiting alone cannot help after a refused login or certificate.
+        if error.code != .deadlineExceeded || error.isLockedOut {
             let since = firstRefusal ?? now
             firstRefusal = since
             // Settings that never worked are a mistake, not a change in progress.
@@ -42,16 +43,6 @@ struct Outage {
     mutating func end() -> Bool {
         defer { (hasEverSucceeded, firstRefusal, lastReport) = (true, nil, nil) }
         return lastReport != nil
-    }
-}
-
-extension HoldfastError {
-    /// Whether waiting alone cannot help, as after a refused login or certificate.
-    fileprivate var isRefusal: Bool {
-        code != .deadlineExceeded
-            || ["WRONGPASS", "NOAUTH", "TLS failed"].contains {
-                message.contains($0)
-            }
     }
 }
 

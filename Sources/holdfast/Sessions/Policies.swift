@@ -1,6 +1,7 @@
 // Implements `holdfast policy`: rules for sessions in the whole cluster.
 
 public import ArgumentParser
+import Bytes
 import Commands
 public import HoldfastClient
 
@@ -165,10 +166,11 @@ struct PolicyExplain: AsyncParsableCommand {
             let found = all.first { $0.name.utf8.elementsEqual(name.utf8) }
             guard let policy = found ?? (name == "default" ? Policy(name: name) : nil)
             else {
-                reportError("no policy '\(name)'; see 'holdfast policy list'")
-                throw ExitCode(1)
+                throw CommandFailure("no policy '\(name)'; see 'holdfast policy list'")
             }
-            printOutput(options.json ? [policy.report.json] : policy.explanation(among: all))
+            printOutput(
+                options.json ? [policy.report.json.encoded] : policy.explanation(among: all)
+            )
         }
     }
 }

@@ -3,11 +3,13 @@
 // failure.
 
 import ArgumentParser
+import Bytes
 import ClusterConfig
 import Glibc
 import HoldfastAdmin
 import HoldfastClient
 import LogStore
+import NodeBasics
 import Sealing
 
 struct SessionEventsCommand: AsyncParsableCommand {
@@ -99,8 +101,9 @@ struct SessionEventsCommand: AsyncParsableCommand {
             outputBytesMin = outputBytes.map { $0 + text.utf8.count } ?? 0
             handleCount &+= page.events.count(where: \.endsID)
             guard wasOutputDeleted || !isOutputDeleted else {
-                reportError("the file of the output was deleted; start again with a new one")
-                throw ExitCode(74)
+                throw CommandFailure(
+                    .disk("the file of the output was deleted; start again with a new one")
+                )
             }
             if page.cursor != position { try save(page.cursor, handleCount) }
             position = page.cursor
@@ -182,7 +185,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         }
         for event in page.events {
             if !handles {
-                lines.append(event.report.json)
+                lines.append(event.report.json.encoded)
             } else if event.endsID {
                 lines.append("\(event.handle) \(event.kind.rawValue)")
             }
@@ -212,8 +215,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
             }
             return (EventCursor(rawValue: lines.first ?? ""), Int(lines.dropFirst().joined()) ?? 0)
         } catch {
-            reportError("\(cursor) cannot be read: \(error.reason)")
-            throw ExitCode(74)
+            throw CommandFailure(.disk("\(cursor) cannot be read: \(error.reason)"))
         }
     }
 
@@ -227,9 +229,8 @@ struct SessionEventsCommand: AsyncParsableCommand {
         }
     }
 
-    private func failure(_ error: LogStoreError) -> ExitCode {
-        reportError("\(error)")
-        return ExitCode(74)
+    private func failure(_ error: LogStoreError) -> CommandFailure {
+        return CommandFailure(.disk("\(error)"))
     }
 }
 

@@ -75,8 +75,9 @@ struct SessionKeysAdd: AsyncParsableCommand {
         guard let stored = await cluster.rules().first(where: rule.matches),
             stored.isComplete
         else {
-            reportError("another command has changed the rule meanwhile; run this one again")
-            throw ExitCode(1)
+            throw CommandFailure(
+                "another command has changed the rule meanwhile; run this one again"
+            )
         }
         if rule.database == 0, !options.json, await cluster.hasApplicationWithDatabase {
             reportError(
@@ -85,7 +86,7 @@ struct SessionKeysAdd: AsyncParsableCommand {
             )
         }
         if let note = rule.preset?.note, !options.json { reportError("note: \(note)") }
-        printOutput(options.json ? [stored.report.json] : table([stored]))
+        printOutput(options.json ? [stored.report.json.encoded] : table([stored]))
     }
 }
 
@@ -101,7 +102,7 @@ struct SessionKeysList: AsyncParsableCommand {
         let cluster = await options.cluster.connect()
         let rules = await cluster.rules()
         if options.json {
-            printOutput("{\"rules\":[\(rules.map(\.report.json).joined(separator: ","))]}")
+            printOutput(json: ["rules": .list(rules.map(\.report.json))])
         } else {
             printOutput(
                 rules.isEmpty ? ["no rules: all keys behave as in Redis"] : table(rules)
@@ -128,12 +129,11 @@ struct SessionKeysRemove: AsyncParsableCommand {
     func run() async throws {
         let cluster = await options.cluster.connect()
         guard await cluster.sessionKeys(["REMOVE"] + rule.arguments) != .integer(0) else {
-            reportError(
+            throw CommandFailure(
                 "database \(rule.database) has no such rule; see 'holdfast session-keys list'"
             )
-            throw ExitCode(1)
         }
-        printOutput(options.json ? "{\"removed\":true}" : "the rule is removed")
+        printOutput(["removed": .flag(true)], if: options.json, else: "the rule is removed")
     }
 }
 

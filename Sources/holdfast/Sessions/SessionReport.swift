@@ -1,7 +1,6 @@
 // Prints the properties of sessions: names and values in a fixed order, as lines or as a JSON
 // object.
 
-import ArgumentParser
 import Bytes
 import Glibc
 import HoldfastAdmin
@@ -111,20 +110,19 @@ struct Report {
         }
     }
 
-    var json: String {
-        let members = rows.map { row in
-            let value =
-                switch row.value {
-                case .text(let text): text.quoted
-                case .bytes(let bytes): String(decoding: bytes, as: UTF8.self).quoted
-                case .number(let number): "\(number)"
-                case .time(let time): "\(time.millisecondsSince1970)"
-                case .none, .unset: "null"
-                case .fields(let fields): Report(fields: fields).json
+    var json: JSON {
+        .object(
+            rows.map { name, value in
+                switch value {
+                case .text(let text): (name, .text(text))
+                case .bytes(let bytes): (name, .text(String(decoding: bytes, as: UTF8.self)))
+                case .number(let number): (name, .integer(number))
+                case .time(let time): (name, .number(time.millisecondsSince1970))
+                case .none, .unset: (name, .null)
+                case .fields(let fields): (name, Report(fields: fields).json)
                 }
-            return row.name.quoted + ":" + value
-        }
-        return "{" + members.joined(separator: ",") + "}"
+            }
+        )
     }
 
     /// Formats a time relative to the local clock, which is accurate enough for display.
@@ -142,12 +140,12 @@ struct Report {
 }
 
 /// Prints that a session is not valid, with its status, and returns the exit code.
-func reportInvalid(_ status: String, _ options: SessionOptionsGroup) -> ExitCode {
+func reportInvalid(_ status: String, _ options: SessionOptionsGroup) -> CommandFailure {
     options.show(Report([("status", .text(status))]))
-    return ExitCode(1)
+    return CommandFailure.negative
 }
 
-func reportInvalid(_ answer: Validation, _ options: SessionOptionsGroup) -> ExitCode {
+func reportInvalid(_ answer: Validation, _ options: SessionOptionsGroup) -> CommandFailure {
     switch answer {
     case .valid: return reportInvalid("valid", options)
     case .expired: return reportInvalid("expired", options)
@@ -158,7 +156,7 @@ func reportInvalid(_ answer: Validation, _ options: SessionOptionsGroup) -> Exit
                 ("action", .text(mismatch.stepUp == nil ? "refuse" : "step-up")),
             ])
         )
-        return ExitCode(1)
+        return CommandFailure.negative
     case .unknown: return reportInvalid("unknown", options)
     case .revoked(let revocation):
         options.show(
@@ -167,6 +165,6 @@ func reportInvalid(_ answer: Validation, _ options: SessionOptionsGroup) -> Exit
                 ("reason", .text(revocation.reason)), ("by", .text(revocation.by)),
             ])
         )
-        return ExitCode(1)
+        return CommandFailure.negative
     }
 }

@@ -251,7 +251,7 @@ struct SessionValidate: AsyncParsableCommand {
             )
             if canRefresh {
                 options.show(Report([("status", .text("expired")), ("refresh", .number(1))]))
-                throw ExitCode(1)
+                throw CommandFailure.negative
             }
             guard case .valid(let session) = answer else { throw reportInvalid(answer, options) }
             options.show(Report(session))
@@ -323,14 +323,7 @@ struct SessionList: AsyncParsableCommand {
                 after: after,
                 count: count ?? 100
             )
-            let reports = page.sessions.map { Report($0) }
-            guard options.json else {
-                return options.show(
-                    reports + (page.cursor.map { [Report([("cursor", .text($0))])] } ?? [])
-                )
-            }
-            let sessions = reports.map(\.json).joined(separator: ",")
-            printOutput(#"{"cursor":\#(page.cursor?.quoted ?? "null"),"sessions":[\#(sessions)]}"#)
+            options.show(page.sessions.map { Report($0) }, cursor: page.cursor)
         }
     }
 }

@@ -31,11 +31,9 @@ struct Tour: AsyncParsableCommand {
                 try await TourSteps(client: client, script: clusterScript).run()
             }
         } catch let error as HoldfastError {
-            reportError(error.explanation)
-            throw ExitCode(1)
+            throw CommandFailure(error.explanation)
         } catch let broken as BrokenGuarantee {
-            reportError("a guarantee was broken: \(broken.text)")
-            throw ExitCode(1)
+            throw CommandFailure("a guarantee was broken: \(broken.text)")
         }
     }
 }
