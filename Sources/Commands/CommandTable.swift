@@ -77,6 +77,10 @@ package enum CommandTable {
         group.rows.map { (group: group.name, row: $0) }
     }
 
+    private static let children = Dictionary(grouping: rows.indices) {
+        rows[$0].row.syntax.path.dropLast()
+    }
+
     /// All top-level commands.
     package static let all = specs()
 
@@ -94,7 +98,7 @@ package enum CommandTable {
 
     /// Creates the commands whose names continue `path`.
     static func specs(below path: [String] = []) -> [CommandSpec] {
-        rows.indices.filter { rows[$0].row.syntax.path.dropLast() == path[...] }.map { number in
+        children[path[...], default: []].map { number in
             let (group, row) = rows[number]
             return CommandSpec(
                 row,

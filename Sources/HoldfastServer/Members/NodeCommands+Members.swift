@@ -114,20 +114,19 @@ extension NodeCommands {
         let members = group.membership.members.map { member -> RESPValue in
             let progress = group.progress.first { $0.id == member.id }
             let moved = directory.newContact(of: member)
-            return .map(
-                [
-                    .init("id", .number(member.id.rawValue)),
-                    .init("role", .text("\(member.role)")),
-                    .init("replaces", .number(member.replaces?.rawValue ?? 0)),
-                    .init("contact", .bulk(member.contact[...])),
-                    .init("match", progress.map { .number($0.match.rawValue) } ?? .integer(-1)),
-                    .init("caught-up", .integer(progress.map { $0.isCaughtUp ? 1 : 0 } ?? -1)),
-                    .init(
-                        "snapshot-bytes",
-                        progress?.snapshotBytes.map(RESPValue.number) ?? .integer(-1)
-                    ),
-                ] + (moved.map { [RESPPair("moved-to", .text($0))] } ?? [])
-            )
+            let pairs: [RESPPair] = [
+                .init("id", .number(member.id.rawValue)),
+                .init("role", .text("\(member.role)")),
+                .init("replaces", .number(member.replaces?.rawValue ?? 0)),
+                .init("contact", .bulk(member.contact[...])),
+                .init("match", progress.map { .number($0.match.rawValue) } ?? .integer(-1)),
+                .init("caught-up", .integer(progress.map { $0.isCaughtUp ? 1 : 0 } ?? -1)),
+                .init(
+                    "snapshot-bytes",
+                    progress?.snapshotBytes.map(RESPValue.number) ?? .integer(-1)
+                ),
+            ]
+            return .map(pairs + (moved.map { [RESPPair("moved-to", .text($0))] } ?? []))
         }
         return .map([
             .init("group", .number(number)), .init("role", .text(group.roleText)),
