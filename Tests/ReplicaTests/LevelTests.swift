@@ -71,6 +71,60 @@ struct LevelTests {
         }
     }
 
+    @Test("writes that wait for memory while the level rises stay readable for 0.3.0")
+    func fullMemory() {
+        var (group, leader) = Self.group()
+        Self.greet(&group, leader, [.fourth, .fourth])
+        let value = String(repeating: "v", count: 2_000)
+        group.write(store("old", value), at: leader)
+        let bytes = group[leader].machine.memoryBytes + 100
+        group.turn(leader) { replica, _ in replica.memoryLimit = MemoryLimit(bytes: bytes) }
+        let writes = [.raiseLevel(.fourth), store("new", value), store("old", value)]
+        let tokens = group.submit(writes.map { .write($0) }, at: leader)
+        group.settle()
+        #expect(group.answers.words(tokens) == [.applied, .applied, .applied])
+        let log = group[leader].raft.log
+        let commands = log.slice(after: log.base.index, through: log.last.index).flatMap {
+            entry -> [Command] in
+            if case .command(let payload) = entry.content {
+                EntryPayload.decode(payload).commands
+            } else {
+                []
+            }
+        }
+        #expect(commands.count { if case .oldCall = $0 { true } else { false } } == 3)
+    }
+
+    @Test("a write in the old format is applied with the limit that 0.3.0 has given it")
+    func limitedOldCall() throws {
+        let old = Command.oldCall(try #require(try OldCall(store("a", "1").calls[0])))
+        let commands = [0, 1_000].map { Command.limited(old, GrowthLimit(added: $0)) }
+        let decoded = EntryPayload.decode(EntryPayload.encode(time: .zero, commands)[...])
+        var machine = StateMachine(seed: HashSeed(low: 1, high: 2), level: .fourth)
+        let outcomes = decoded.commands.map { machine.apply($0) }
+        #expect(outcomes == [.refused(.noMemory), .reply(.ok)])
+    }
+
+    @Test("a leader logs no entry that cannot be decoded, or that is above the level")
+    func unreadable() {
+        var (group, leader) = Self.group()
+        Self.greet(&group, leader, [.third, .third])
+        #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
+        let last = group[leader].raft.log.last
+        let nobody = Requester(user: [], address: [])
+        let token = group.submit(.write(.audited(store("a"), by: nobody)), at: leader)
+        group.turn(leader) { replica, _ in
+            _ = replica.report([SessionEvent(.backupTaken, of: [], by: nobody)])
+        }
+        group.settle()
+        if case .refused? = group.answers[token]?.answer {
+        } else {
+            Issue.record("the write was not refused")
+        }
+        #expect(group[leader].raft.log.last == last)
+        #expect(group.write(store("a"), at: leader) == .reply(.ok))
+    }
+
     @Test("APPEND needs level 3")
     func append() throws {
         var (group, leader) = Self.group()

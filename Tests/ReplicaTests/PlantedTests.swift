@@ -3,6 +3,7 @@
 import Keyspace
 import RaftCore
 import StateMachine
+import Synchronization
 import Testing
 
 @testable import Replica
@@ -113,7 +114,13 @@ struct PlantedHarnessTests {
             term: raft.term,
             body: .appendRequest(request)
         )
-        group.turn(follower) { replica, _ in replica.receive(message, at: .zero) }
+        let lastStep = Mutex<ApplyStep?>(nil)
+        group.turn(follower) { replica, _ in
+            replica.onApply = { step in lastStep.withLock { $0 = step } }
+            replica.receive(message, at: .zero)
+        }
+        // The next startup then offers to skip the command.
+        #expect(lastStep.withLock { $0 } == .command(offset: 0))
         let reason = StopReason.undecodableEntry(Group.id, entry.position)
         #expect(group.broken == "node \(follower.rawValue) stops: \(reason)")
     }

@@ -30,7 +30,7 @@ class Releases(Part):
         for node in self.cluster.nodes:
             node.programs = self.released
         if released_level() < 3:
-            for name in ("transport", "gateway"):
+            for name in ("transport", "gateway", "limits"):
                 self.cluster.settings.pop(name, None)
         self.cluster.write_config(self.cluster.members)
 

@@ -74,6 +74,33 @@ struct FatalEntryTests {
         try await expectAllElse(tokens, in: cluster, at: "n1")
     }
 
+    @Test(
+        "a command that cannot be read has the same way out, and one of 0.3.0 needs none",
+        .nodes(1)
+    )
+    func unreadable() async throws {
+        let cluster = try TestCluster(nodeCount: 1, groupCount: 1)
+        defer { cluster.remove() }
+        let old = Command.oldCall(try #require(try OldCall(Self.call(["SET", "a", "1"]))))
+        // Only an operator's change can have a requester.
+        let bad = Command.audited(.time, by: Requester(user: [], address: []))
+        let entries: [[Command]] = [
+            [.raiseLevel(.fourth)], [.limited(old, GrowthLimit(added: 1_000))],
+            [Self.redis("APPEND", "a", "2"), bad, Self.redis("APPEND", "a", "3")],
+            [Self.redis("APPEND", "a", "4")],
+        ]
+        try cluster.append(entries, to: .init(group: GroupID(0)), at: "n1")
+        let runs = try (0..<3).map { _ in
+            try cluster.holdfast(cluster.arguments("n1"), program: "holdfastd")
+        }
+        #expect(runs.map(\.code) == [70, 70, 70])
+        #expect(runs[0].text.contains("cannot read entry 3"))
+        try cluster.skip([String(try #require(runs[2].text.firstMatch(of: /skip=(\S+)/)).1)])
+        try cluster.start("n1")
+        try await cluster.waitUntilReady()
+        #expect(try RawClient(port: cluster.port(of: "n1")).ask(["GET", "a"]) == ["124"])
+    }
+
     @Test("a node continues if the disk fails under its record of the current entry")
     func lostRecord() async throws {
         try await TestCluster.with(nodeCount: 1, groupCount: 1) { cluster in

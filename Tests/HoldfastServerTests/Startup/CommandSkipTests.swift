@@ -254,3 +254,33 @@ struct CommandSkipTests {
         #expect(try directory.start([skip], first: .join) == .joining)
     }
 }
+
+@Suite("Skipping a command that cannot be decoded")
+struct UnreadableCommandTests {
+    private let bad = Command.audited(set("x"), by: Requester(user: [], address: []))
+
+    private func skip(_ index: UInt64, _ offset: Int, in entries: [Entry]) throws -> [Entry]? {
+        try LogRewrite(
+            entries,
+            without: SkippedCommand(group: group, entry: position(index), offset: offset)
+        )?.entries
+    }
+
+    @Test("its entry ends before it, and a later such entry needs a skip of its own")
+    func rest() throws {
+        let entries = log([[set("a"), bad, set("b")], [set("c")], [bad]])
+        #expect(try skip(1, 1, in: entries) == log([[set("a")], [set("c")], [bad]]))
+        #expect(try skip(3, 0, in: entries) == Array(log([[], [], []]).suffix(1)))
+        for offset in [0, 2] {
+            #expect(throws: DecodeError.self) { try skip(1, offset, in: entries) }
+        }
+    }
+
+    @Test("the level of a newer release is not skipped")
+    func newerLevel() {
+        let level = ClusterLevel(rawValue: ClusterLevel.latest.rawValue + 1)
+        #expect(throws: DecodeError.newerLevel(level)) {
+            try skip(1, 0, in: log([[.raiseLevel(level)]]))
+        }
+    }
+}

@@ -27,6 +27,8 @@ package enum Counter: Int, CaseIterable, Sendable {
     /// Upgrades of a node whose release was too old for the cluster level.
     case tooOld
     case levelsRaised
+    /// Writes that were logged with a limit on their memory.
+    case limitedWrites
     /// Scripts whose guards did not hold.
     case scriptConflicts
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled
@@ -52,7 +54,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case leaseReads, quorumReads, followerReads, lapsedLeases
     /// Events of `Cluster`, the simulation of requests.
     case requestFaults, replies, errorReplies, givenUp, halfCloses, forwards, lostForwards
-    case transactions, publications, confirmations, lateSaves
+    case transactions, publications, confirmations, lateSaves, denials
     case histories
     /// Histories on which the linearizability search gave up.
     case undecided

@@ -27,6 +27,7 @@ extension Simulator {
         let localViolation =
             checkRepair(of: raft, before: before, node)
             ?? checkDiskSpace(of: raft, before: before, process)
+            ?? checkProposals(of: raft, before: before, node)
         if let localViolation { return fail("\(node.number): \(localViolation)") }
         addToFingerprint(
             raft.term.rawValue << 32 ^ raft.log.last.index.rawValue << 8 ^ node.id.rawValue

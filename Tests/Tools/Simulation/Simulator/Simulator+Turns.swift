@@ -3,6 +3,7 @@
 // step: for example after reading the clock, before a lookup, or between the lookup and the reply.
 
 import Bytes
+import HoldfastWire
 import Keyspace
 import PeerWire
 import RaftCore
@@ -60,6 +61,7 @@ extension Simulator {
         process.steps.append(.readClocks)
         process.raftBeforeTurn = process.replica.raft
         process.spaceBefore = process.replica.space
+        limitMemory(of: &process.replica)
         counts[.turns] += 1
         runSteps(node, process)
     }
@@ -310,6 +312,8 @@ extension Simulator {
         case .applied(.refused(.keysChanged)):
             counts[.scriptConflicts] += 1
             sendReply(.overloaded, to: request)
+        case .applied(.refused(.quotaReached)): sendReply(.outOfSpace, to: request)
+        case .refused(let error) where error.code == "UNAVAILABLE": fail(error.text)
         case .applied(let outcome):
             guard let reply = request.work.reply(to: request.work.plain(outcome)) else {
                 return fail("\(request.work) had the outcome \(outcome)")

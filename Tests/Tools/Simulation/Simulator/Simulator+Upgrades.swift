@@ -33,6 +33,47 @@ extension Simulator {
         switchRelease(node, to: node.release == .first ? .latest : .first, restartAfter: delay)
     }
 
+    /// Keeps the memory and the default application's share nearly full in every other run with an
+    /// upgrade, so that writes wait while the level rises.
+    func limitMemory(of replica: inout Replica) {
+        guard options.faults.upgrade != nil, options.seed % 4 >= 2 else { return }
+        (replica.memoryLimit, replica.quotas) = (nil, [])
+        guard phase == .safety, replica.isLeader else { return }
+        replica.memoryLimit = MemoryLimit(bytes: replica.machine.memoryBytes + 16)
+        var table = ApplicationTable()
+        let share = replica.machine.memoryBytes(of: table.scope(of: .default)) + 2_000
+        _ = try? table.apply(.set(.init(name: "default", memoryBytesMax: share)))
+        replica.quotas = table.quotas
+        if replica.quotas.isEmpty { fail("the application has no share") }
+    }
+
+    /// Decodes a leader's new entries as the oldest release that may be a member would. Returns the
+    /// violation, or `nil`.
+    func checkProposals(of raft: RaftNode, before: RaftNode, _ node: SimNode) -> String? {
+        guard before.isLeader, raft.isLeader, before.term == raft.term,
+            var level = node.process?.replica.machine.level
+        else { return nil }
+        for entry in raft.log.slice(after: before.log.last.index, through: raft.log.last.index) {
+            guard case .command(let payload) = entry.content else { continue }
+            let decoded = EntryPayload.decode(payload, highestLevel: node.release)
+            if let error = decoded.error {
+                return "proposes an entry that it cannot read: \(error)"
+            }
+            for command in decoded.commands {
+                switch command.withoutAuditWrapper {
+                case .raiseLevel(let new): level = max(level, new)
+                case .limited(.oldCall, _): return "proposes a limit that 0.3.0 cannot read"
+                case .limited: counts[.limitedWrites] += 1
+                default: break
+                }
+                if command.level > level {
+                    return "proposes a command of level \(command.level) at level \(level)"
+                }
+            }
+        }
+        return nil
+    }
+
     private func switchRelease(
         _ node: SimNode,
         to release: ClusterLevel,
