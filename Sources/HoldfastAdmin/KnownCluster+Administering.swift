@@ -24,7 +24,7 @@ extension KnownCluster {
     package func administer(_ arguments: [String], timeout: Duration = .seconds(10))
         async throws(AdminFailure) -> RESPValue
     {
-        var problems: [String] = []
+        var (problems, denials): ([String], [ProbeError]) = ([], [])
         for node in nodes {
             do {
                 guard try await !identify(node).hasLeft else {
@@ -33,6 +33,7 @@ extension KnownCluster {
                 }
             } catch {
                 problems.append("\(node.name): \(error)")
+                if error.isDenial { denials.append(error) }
                 continue
             }
             let reply: RESPValue
@@ -53,6 +54,7 @@ extension KnownCluster {
             }
             problems.append("\(node.name): \(error.text)")
         }
+        if let first = denials.first, denials.count == nodes.count { throw .refused("\(first)") }
         throw .unavailable("no node can serve this: \(problems.joined(separator: "; "))")
     }
 

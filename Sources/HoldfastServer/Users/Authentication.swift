@@ -58,8 +58,7 @@ struct Authentication {
     /// again. Running requests are answered first, because one of them may have made the change.
     func usersChanged() {
         guard reactor.view.applications[client.application] != nil else { return endLogin() }
-        if let user = client.user {
-            if reactor.node.users.isCurrent(user) { return }
+        if let user = client.user, !reactor.node.users.isCurrent(user) {
             client.logIn(as: nil)
             endLogin()
         } else if client.principal.isAnonymous, connection.login.isUnchecked,

@@ -131,7 +131,8 @@ package struct AccessPolicy: Equatable, Sendable {
     ) -> Denial? {
         let isTrusted = caller.proof == .trustedProxy
         guard stage != .starting || isTrusted && chosen != nil else { return .usersUnknown }
-        return chosen == own || isTrusted || grants(.admin, to: caller) ? nil : .foreignApplication
+        if chosen == own || isTrusted || grants(.admin, to: caller) { return nil }
+        return stage.hasLeft ? .removedNode : .foreignApplication
     }
 
     /// Whether a request should wait for the current users, instead of being decided now.

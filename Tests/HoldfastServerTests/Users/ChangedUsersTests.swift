@@ -49,6 +49,23 @@ struct ChangedUsersTests {
         #expect(isClosed)
     }
 
+    @Test(
+        "a user's request that has waited at a starting node gets its reply",
+        arguments: [NodeStage.member, .removed]
+    )
+    func waitingRequest(stage: NodeStage) throws {
+        let user = User(name: [97], role: .monitor, verifier: [])
+        _ = bench.node.users.replace(with: [user])
+        bench.connection.state.logIn(as: user)
+        bench.setAccess(.starting, .users)
+        bench.receive("DBSIZE\r\n")
+        #expect(try bench.written() == "")
+        bench.setAccess(stage, .users)
+        Authentication(bench.connection).usersChanged()
+        bench.reactor.serveConnections(until: .distantFuture)
+        #expect(try bench.written().hasPrefix(stage == .member ? "-NOPERM" : "-UNAVAILABLE"))
+    }
+
     @Test("a removed user gets the reply, and is disconnected")
     func removedUser() throws {
         bench.connection.state.logIn(as: User(name: [97], role: .app, verifier: []))
