@@ -55,6 +55,21 @@ struct HandshakeTests {
         }
     }
 
+    @Test("a deadline that passes at a node that refuses the login has that as its cause")
+    func lockedOut() async throws {
+        try await withNodes(1) { nodes in
+            nodes[0].greet(wrongPassword)
+            try await withClient(configuration(nodes)) { client in
+                #expect(await refusal(of: client)?.refusal == .wrongPassword)
+                let late = await failure { () throws(HoldfastError) in
+                    try await client.set("k", [1], deadline: .nanoseconds(1))
+                }
+                #expect(late?.code == .deadlineExceeded)
+                #expect(late?.isLockedOut == true)
+            }
+        }
+    }
+
     @Test("a node that does not know a new user yet fails no call")
     func oneNodeIsBehind() async throws {
         try await withNodes(2) { nodes in

@@ -11,6 +11,12 @@ import Testing
 struct FollowerTests {
     private let start = ContinuousClock.now
 
+    private static var lockedOut: HoldfastError {
+        var error = HoldfastError(.deadlineExceeded, outcome: .notDone, message: "WRONGPASS")
+        error.isLockedOut = true
+        return error
+    }
+
     private func reactions(
         _ outage: inout Outage,
         to error: HoldfastError,
@@ -34,7 +40,7 @@ struct FollowerTests {
         arguments: [
             HoldfastError(.tlsFailed, outcome: .notDone, message: "unknown authority"),
             HoldfastError(.refused, outcome: .notDone, message: "no", refusal: .notPermitted),
-            HoldfastError(.deadlineExceeded, outcome: .notDone, message: "refused: WRONGPASS"),
+            lockedOut,
         ]
     )
     func refusal(error: HoldfastError) {
