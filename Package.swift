@@ -87,14 +87,14 @@ let tests = """
     TestKit: RaftCore Logging
     TestConditions:
     BytesTests: Bytes TestKit
-    RaftCoreTests: RaftCore TestKit
+    RaftCoreTests: RaftCore TestConditions TestKit
     PeerWireTests: PeerWire
     HoldfastWireTests: HoldfastWire RaftCore
-    KeyspaceTests: Keyspace TestKit
-    StateMachineTests: StateMachine TestKit
-    ReplicaTests: Replica TestKit
+    KeyspaceTests: Keyspace TestConditions TestKit
+    StateMachineTests: StateMachine TestConditions TestKit
+    ReplicaTests: Replica TestConditions TestKit
     RoutingTests: Routing TestKit
-    CommandsTests: Commands Scripting
+    CommandsTests: Commands Scripting TestConditions
     RequestsTests: Requests Simulation TestKit
     SessionAPITests: HoldfastTesting SessionAPI TestKit
     SealingTests: Sealing TestKit
@@ -107,7 +107,7 @@ let tests = """
     TokenKeeperTests: PhoneTokens
     HoldfastAdminTests: HoldfastAdmin TestKit
     CheckersTests: Checkers
-    SimulationTests: Simulation
+    SimulationTests: Simulation TestConditions
     ClusterTests: HoldfastTesting TestConditions TestKit devices-example phones-example holdfast \
         holdfastd
     """

@@ -8,6 +8,7 @@ import Keyspace
 import Scripting
 import Secrets
 import StateMachine
+import TestConditions
 import Testing
 
 @Suite("Lua")
@@ -135,6 +136,7 @@ struct LuaTests {
     /// Each would take minutes, or never end, between two instructions.
     @Test(
         "a single step ends with the script's time",
+        .realTime,
         .timeLimit(.minutes(1)),
         arguments: [
             "local t = {} for i = 1, 262146 do t[i * 524287] = 1 end",

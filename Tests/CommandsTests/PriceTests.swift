@@ -7,6 +7,7 @@ import HoldfastWire
 import Keyspace
 import Secrets
 import StateMachine
+import TestConditions
 import Testing
 
 private let reader = RequestReader(
@@ -106,7 +107,7 @@ struct PriceTests {
         #expect(missing.map { CommandTable.names[$0] } == [], "add them to expensive.txt")
     }
 
-    @Test("a request costs at most its price, and that fits the budget", arguments: priced)
+    @Test("a request costs at most its price, and that fits the budget", .slow, arguments: priced)
     func expensive(request: ExpensiveRequest) throws {
         let group = try Group.large.get()
         let frame = RequestFrame(arguments: request.arguments(number: 0, group.secrets))

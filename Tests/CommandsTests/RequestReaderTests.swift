@@ -6,6 +6,7 @@ import HoldfastWire
 import Keyspace
 import Secrets
 import StateMachine
+import TestConditions
 import Testing
 
 /// Ids are a counter and digests the first bytes, so that the tests know them.
@@ -143,7 +144,7 @@ struct RequestReaderTests {
         #expect(refusal(line) == nil)
     }
 
-    @Test("keys and subjects over their limits are refused, and the error has the limit")
+    @Test("keys and subjects over their limits are refused, and the error has the limit", .slow)
     func bounds() {
         let key = String(repeating: "k", count: RequestBounds.keyBytesMax + 1)
         #expect(refusal("SET \(key) v") == "ERR key is longer than 4096 bytes")

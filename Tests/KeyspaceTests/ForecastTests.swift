@@ -1,5 +1,6 @@
 import Bytes
 import HoldfastWire
+import TestConditions
 import TestKit
 import Testing
 
@@ -29,7 +30,11 @@ struct ForecastTests {
         return keyspace.memoryBytes - keyspace.records.free.count * KeyspaceLimits.freeSlotBytes
     }
 
-    @Test("no transaction exceeds its price, whichever of its commands fail", arguments: 1...4)
+    @Test(
+        "no transaction exceeds its price, whichever of its commands fail",
+        .slow,
+        arguments: 1...4
+    )
     mutating func sound(seed: UInt64) throws {
         var random = SeededRandom(seed)
         let forms = [
@@ -127,6 +132,7 @@ struct ForecastTests {
 
     @Test(
         "16,384 ordinary commands fit one transaction",
+        .slow,
         arguments: [
             "SET k# value EX 10", "APPEND k# value", "GETEX k# EX 10", "GETSET s #",
             "INCRBYFLOAT f 0.5",
@@ -142,7 +148,7 @@ struct ForecastTests {
         #expect(run.keyspace.refusal(of: try transaction(lines)) == nil)
     }
 
-    @Test("a transaction of level 3 is applied as that level's release applied it")
+    @Test("a transaction of level 3 is applied as that level's release applied it", .slow)
     mutating func thirdLevel() throws {
         let creates = try transaction((0..<100).map { "SETRANGE k\($0) 1048575 x" })
         let copies = try transaction((0..<9).map { "COPY s c\($0)" })

@@ -1,4 +1,5 @@
 import RaftCore
+import TestConditions
 import TestKit
 import Testing
 
@@ -14,7 +15,7 @@ struct ChaosTests {
         var memberships = 0
     }
 
-    @Test("every invariant holds, and the group recovers after the faults end")
+    @Test("every invariant holds, and the group recovers after the faults end", .slow)
     func randomSchedules() throws {
         var counts = Counts()
         for seed in 1...100 {

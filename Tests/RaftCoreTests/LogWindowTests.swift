@@ -1,4 +1,5 @@
 import RaftCore
+import TestConditions
 import TestKit
 import Testing
 
@@ -54,7 +55,10 @@ struct LogWindowTests {
     }
 
     /// The runs are long enough to cross the boundaries of chunks.
-    @Test("behaves like a plain array over random appends, truncations, syncs and compactions")
+    @Test(
+        "behaves like a plain array over random appends, truncations, syncs and compactions",
+        .slow
+    )
     func model() {
         var operations = 0
         var cuts = 0

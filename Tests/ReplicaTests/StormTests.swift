@@ -6,6 +6,7 @@ import Keyspace
 import RaftCore
 import Replica
 import StateMachine
+import TestConditions
 import TestKit
 import Testing
 
@@ -251,7 +252,7 @@ struct Storm {
 
 @Suite
 struct StormTests {
-    @Test(arguments: [3, 5])
+    @Test(.slow, arguments: [3, 5])
     func acknowledgedWritesSurviveEveryStorm(size: Int) {
         var tally = StormClient.Tally()
         var faults = Storm.Faults()

@@ -5,6 +5,7 @@ import Keyspace
 import RaftCore
 import Replica
 import StateMachine
+import TestConditions
 import Testing
 
 @Suite
@@ -135,7 +136,7 @@ struct TouchTests {
 
     /// For docs/reference/performance.md. The worst case: no two sessions share a turn, so each
     /// touch is an entry of its own.
-    @Test
+    @Test(.slow)
     func mostValidatesOfSessionsInUseWriteNothing() {
         var group = Group()
         let leader = group.elect()

@@ -4,6 +4,7 @@ import HoldfastWire
 import RaftCore
 import Replica
 import StateMachine
+import TestConditions
 import Testing
 
 @Suite
@@ -149,7 +150,7 @@ struct WriteTests {
         #expect(group.broken == nil)
     }
 
-    @Test
+    @Test(.slow)
     func tooManyPendingWritesAreOverloadedUntilTheyAreAnswered() {
         var group = Group()
         let leader = group.elect()

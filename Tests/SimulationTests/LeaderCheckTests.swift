@@ -1,5 +1,6 @@
 import RaftCore
 import Replica
+import TestConditions
 import Testing
 
 @testable import Simulation
@@ -55,6 +56,7 @@ struct LeaderCheckTests {
 
     @Test(
         "reset links, and refused ones at one node, cause no election",
+        .slow,
         arguments: 1...5 as ClosedRange<UInt64>
     )
     func falseAlarms(seed: UInt64) {

@@ -2,12 +2,13 @@
 
 import RaftCore
 import Replica
+import TestConditions
 import Testing
 
 @testable import Simulation
 
 struct RunTests {
-    @Test("A seed gives the same trace twice", arguments: [5, 7, 19] as [UInt64])
+    @Test("A seed gives the same trace twice", .slow, arguments: [5, 7, 19] as [UInt64])
     func determinism(seed: UInt64) {
         var options = Options(seed: seed)
         options.duration = 8 * Time.second
@@ -24,7 +25,8 @@ struct RunTests {
     }
 
     @Test(
-        "A node that is not healed cannot send to the others, or not receive, or not store"
+        "A node that is not healed cannot send to the others, or not receive, or not store",
+        .slow
     )
     func leftOut() {
         var leftOut: Set<[UInt64]> = []
@@ -67,7 +69,7 @@ struct RunTests {
         #expect(node.status == .down)
     }
 
-    @Test("Leaders that step down and promoted learners are counted")
+    @Test("Leaders that step down and promoted learners are counted", .slow)
     func counters() {
         var counts = Counts()
         for seed in 1...40 as ClosedRange<UInt64> {

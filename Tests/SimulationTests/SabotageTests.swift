@@ -1,5 +1,6 @@
 import RaftCore
 import Replica
+import TestConditions
 import Testing
 
 @testable import Simulation
@@ -57,7 +58,8 @@ struct SabotageTests {
     }
 
     @Test(
-        "Leases are found invalid if clocks drift beyond the limit, and valid within it"
+        "Leases are found invalid if clocks drift beyond the limit, and valid within it",
+        .slow
     )
     func lease() {
         func change(_ options: inout Options) {

@@ -3,6 +3,7 @@
 
 import Bytes
 import HoldfastWire
+import TestConditions
 import TestKit
 import Testing
 
@@ -37,6 +38,7 @@ struct CollectionTests {
 
     @Test(
         "a replica that starts from a snapshot continues exactly like the others",
+        .slow,
         arguments: 1...3
     )
     mutating func snapshots(seed: UInt64) throws {
@@ -78,6 +80,7 @@ struct CollectionTests {
 
     @Test(
         "a large set is gone at once, and is freed over many entries",
+        .slow,
         arguments: ["DEL s", "PEXPIRE s 1", "FLUSHDB", "SET s v PX 1"]
     )
     mutating func freeing(line: String) {
@@ -110,7 +113,7 @@ struct CollectionTests {
         #expect(machine.get(bytes("k2")) == bytes("late") && machine.status(1) == .valid)
     }
 
-    @Test("a full set refuses new members, and changes nothing")
+    @Test("a full set refuses new members, and changes nothing", .slow)
     mutating func limit() {
         for part in 0..<25 {
             _ = machine.apply(command("SADD s " + numbers(part * 10_000..<(part + 1) * 10_000)))

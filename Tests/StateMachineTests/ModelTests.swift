@@ -4,6 +4,7 @@
 
 import Bytes
 import HoldfastWire
+import TestConditions
 import TestKit
 import Testing
 
@@ -285,7 +286,11 @@ struct ModelTests {
         ("expire done", 8), ("expire nothing", 30), ("persist done", 4), ("time done", 60),
     ]
 
-    @Test("every command has the outcome and the effect that the model predicts", arguments: 0..<40)
+    @Test(
+        "every command has the outcome and the effect that the model predicts",
+        .slow,
+        arguments: 0..<40
+    )
     func histories(seed: UInt64) {
         let fillers = seed % 10 == 0 ? Limits.sweepStepsPerEntry + 10 : 0
         var histories = Histories(seed: seed, fillers: fillers)
