@@ -26,7 +26,12 @@ struct AcknowledgementsTests {
         #expect(areOverdue(60_000, data: 70_000, probes: 2))
     }
 
-    @Test("come from a process that does not read, but not from a host that is gone")
+    @Test(
+        "come from a process that does not read, but not from a host that is gone",
+        .enabled("this kernel lets only root filter a socket") {
+            getuid() == 0 || (try? Connection().dropWhatArrives()) != nil
+        }
+    )
     func kernel() throws {
         let paused = try Connection()
         let gone = try Connection()
