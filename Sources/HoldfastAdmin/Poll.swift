@@ -14,6 +14,7 @@ package func poll<Result>(
         // A question waits for a frozen node, and its result is then outdated.
         let isLast = ContinuousClock.now >= deadline
         let result = await ask()
+        // Nothing announces the change. The sleep fails only if the task is cancelled.
         guard !isSettled(result), !isLast, (try? await Task.sleep(for: pause)) != nil else {
             return result
         }

@@ -58,9 +58,8 @@ extension ErrorReply {
 
     /// The level in either of these two errors.
     package var neededLevel: ClusterLevel? {
-        guard let number = cause.split(separator: " ").last.flatMap({ UInt8($0) }) else {
-            return nil
-        }
+        let word = cause.utf8.split(separator: UInt8(ascii: " ")).last.map(Self.string)
+        guard let number = word.flatMap({ UInt8($0) }) else { return nil }
         let level = ClusterLevel(rawValue: number)
         return [.oldLevel(needing: level), .finalOldLevel(needing: level)].contains(self)
             ? level : nil
