@@ -104,6 +104,8 @@ struct HandshakeTests {
                 #expect(error.refusal == .wrongPassword && error.message.contains(file.path))
                 serve(node)
                 node.greet(.ok)
+                // The refusals of earlier handshakes can still be on their way.
+                for _ in 0..<3 { _ = try? await client.set("k", [1]) }
                 try await client.set("k", [1])
                 // The password changes: the node closes the connection, and refuses new ones.
                 node.greet(wrongPassword)
