@@ -1,6 +1,5 @@
 // Tests that writes to shared pages are invisible to the copies, and are made within a budget.
 
-import Foundation
 import Keyspace
 import TestKit
 import Testing
@@ -16,13 +15,7 @@ struct DeferringArrayTests {
         (0..<array.count).map { array[$0] }
     }
 
-    @Test(
-        "only a write to a shared page is deferred, and a budget allows one page at a time",
-        .enabled(
-            if: ProcessInfo.processInfo.environment["HOLDFAST_TEST"] != nil,
-            "without optimization every page counts as shared: use scripts/test"
-        )
-    )
+    @Test("only a write to a shared page is deferred, and a budget allows one page at a time")
     mutating func budget() {
         array[0] = [1]
         #expect(array.isSettled)

@@ -31,7 +31,7 @@ package struct PagedArray<Element: Sendable>: Sendable {
     @inlinable mutating func isShared(at index: Int) -> Bool {
         // `Array` has no such test, but is only a reference to its storage.
         withUnsafeMutablePointer(to: &pages[index / Self.pageSize]) {
-            $0.withMemoryRebound(to: AnyObject.self, capacity: 1) {
+            $0.withMemoryRebound(to: ArrayStorage.self, capacity: 1) {
                 !isKnownUniquelyReferenced(&$0.pointee)
             }
         }
@@ -58,3 +58,6 @@ package struct PagedArray<Element: Sendable>: Sendable {
         return element
     }
 }
+
+/// Stands for the storage of an array. Without optimization, the test would retain an `AnyObject`.
+@usableFromInline final class ArrayStorage {}
