@@ -76,4 +76,6 @@ enum WireLimits {
     /// Maximum size of a read that is copied rather than retained. Up to this size, copying costs
     /// less than allocating another read buffer.
     static let copiedBytesMax = 4096
+    /// A request is copied out of its buffer if more than this follows it: more than a usual read.
+    static let sharedRestBytesMax = 256 * 1024
 }

@@ -86,6 +86,11 @@ struct ReceiveBuffer: Sendable {
         guard let slice = bytes.readSlice(length: count) else {
             preconditionFailure("the parser has counted these bytes")
         }
+        // A reader that is far ahead appends again soon. Each waiting request would then keep its
+        // own copy of all that is behind it.
+        if self.count > max(count, WireLimits.sharedRestBytesMax) {
+            return ByteBuffer(bytes: slice.readableBytesView)
+        }
         // The parser may not be asked again before the next bytes arrive.
         if self.count == 0 { releaseIfLarge() }
         return slice

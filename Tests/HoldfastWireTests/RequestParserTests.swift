@@ -246,3 +246,17 @@ import Testing
         }
     }
 }
+
+@Test("requests that wait do not each keep the megabytes that were read behind them")
+func readFarAhead() {
+    let request = "*1\r\n$100000\r\n\(String(repeating: "v", count: 100_000))\r\n"
+    var parser = RequestParser()
+    var held: [RequestFrame] = []
+    for round in 0..<60 {
+        var bytes = ByteBuffer(string: request)
+        parser.feed(&bytes)
+        if round >= 40, case .request(let frame)? = parser.next() { held.append(frame) }
+    }
+    #expect(held.count == 20)
+    #expect(held.reduce(0) { $0 + $1.bytes.storageCapacity } < 20 * 200_000)
+}
