@@ -58,28 +58,66 @@ package struct ProbeError: Error, Hashable, CustomStringConvertible {
         }
     }
 
+    static let closed = ProbeError("the connection closed before the reply")
+
     package var isDenial: Bool { cause == .login || cause == .role }
     /// Whether the node runs, but the login or TLS fails.
     package var isLockedOut: Bool { isDenial || cause == .distrust }
 }
 
 package enum NodeProbe {
-
-    private static let connectTimeoutMax = TimeAmount.seconds(10)
-
-    /// Sends a command to `node`, encrypted according to `encryption`. `timeout` applies separately
-    /// to connecting (capped at ten seconds) and to waiting for the reply.
+    /// Sends a command to `node` on a connection of its own.
     package static func send(
         _ node: NodeConfiguration,
         _ arguments: [String],
         using encryption: Encryption = .none,
         timeout: Duration = .seconds(1)
     ) async throws(ProbeError) -> RESPValue {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let reply = loop.makePromise(of: RESPValue.self)
-        // A reply, error, timeout or cancellation completes the promise, which closes the
-        // connection.
-        connectAndSend(node, arguments, encryption, TimeAmount(timeout), reply)
+        let connection = ProbeConnection(to: node, using: encryption, timeout: timeout)
+        defer { connection.close() }
+        return try await connection.send(arguments)
+    }
+}
+
+/// Carries one command at a time. An error ends it.
+package struct ProbeConnection: Sendable {
+    private let address: String
+    private let timeout: TimeAmount
+    private let channel: EventLoopFuture<any Channel>
+
+    private static let connectTimeoutMax = TimeAmount.seconds(10)
+
+    /// `timeout` applies separately to connecting (capped at ten seconds) and to each reply.
+    package init(to node: NodeConfiguration, using encryption: Encryption, timeout: Duration) {
+        address = "\(node.host):\(node.clusterPort)"
+        self.timeout = TimeAmount(timeout)
+        channel = encryption.connect(
+            to: node,
+            .clients,
+            on: MultiThreadedEventLoopGroup.singleton.next(),
+            timeout: min(self.timeout, Self.connectTimeoutMax)
+        ) {
+            RequestHandler(encryption, isProbeOfNode: encryption.localNode != nil)
+        }
+    }
+
+    package func close() { channel.whenSuccess { $0.close(promise: nil) } }
+
+    package func send(_ arguments: [String]) async throws(ProbeError) -> RESPValue {
+        let reply = channel.eventLoop.makePromise(of: RESPValue.self)
+        channel.cascadeFailure(to: reply)
+        channel.whenSuccess { [timeout] channel in
+            guard channel.isActive else { return reply.fail(ProbeError.closed) }
+            let timer = channel.eventLoop.scheduleTask(in: timeout) {
+                reply.fail(ProbeError("no reply in time"))
+            }
+            reply.futureResult.whenComplete { result in
+                timer.cancel()
+                // Also keeps a request from being sent after its cancellation.
+                if case .failure = result { channel.close(promise: nil) }
+            }
+            channel.writeAndFlush(Request(arguments, reply), promise: nil)
+        }
         do {
             return try await withTaskCancellationHandler {
                 try await reply.futureResult.get()
@@ -89,43 +127,9 @@ package enum NodeProbe {
         } catch let error as ProbeError {
             throw error
         } catch let error as Encryption.Failure {
-            throw ProbeError(
-                "\(node.host):\(node.clusterPort): \(error)",
-                cause: error.isDistrust ? .distrust : nil
-            )
+            throw ProbeError("\(address): \(error)", cause: error.isDistrust ? .distrust : nil)
         } catch {
-            throw ProbeError("\(node.host):\(node.clusterPort): not reachable")
-        }
-    }
-
-    private static func connectAndSend(
-        _ node: NodeConfiguration,
-        _ arguments: [String],
-        _ encryption: Encryption,
-        _ limit: TimeAmount,
-        _ reply: EventLoopPromise<RESPValue>
-    ) {
-        encryption.connect(
-            to: node,
-            .clients,
-            on: reply.futureResult.eventLoop,
-            timeout: min(limit, connectTimeoutMax)
-        ) {
-            RequestHandler(encryption, isProbeOfNode: encryption.localNode != nil)
-        }.whenComplete { result in
-            switch result {
-            case .success(let channel):
-                let timeout = channel.eventLoop.scheduleTask(in: limit) {
-                    reply.fail(ProbeError("no reply in time"))
-                }
-                reply.futureResult.whenComplete { _ in
-                    timeout.cancel()
-                    channel.close(promise: nil)
-                }
-                channel.writeAndFlush(Request(arguments, reply), promise: nil)
-            case .failure(let error):
-                reply.fail(error)
-            }
+            throw ProbeError("\(address): not reachable")
         }
     }
 }

@@ -80,7 +80,7 @@ final class RequestHandler: ChannelDuplexHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         // This has no effect if the promise is already completed.
-        request?.reply.fail(ProbeError("the connection closed before the reply"))
+        request?.reply.fail(ProbeError.closed)
         context.fireChannelInactive()
     }
 }

@@ -1,7 +1,6 @@
 // Takes a backup of a running cluster. For each group, it asks the leader for a snapshot with
 // everything acknowledged so far, and copies the file in chunks. Writes are not blocked; concurrent
-// writes may or may not be included. If the leader changes, or replaces the snapshot during the
-// copy, the copy of that group starts again.
+// writes may or may not be included. If the connection breaks, the copy of that group starts again.
 //
 // In: a cluster. Out: a complete and durable file, or none.
 
@@ -166,7 +165,13 @@ package struct BackupRun {
         to writer: BackupWriter
     ) async throws(CopyError) {
         let position = try await createSnapshot(group, of: node)
-        var chunk = try await readChunk(group, position, at: 0, nil, of: node)
+        let connection = ProbeConnection(
+            to: node,
+            using: cluster.encryption,
+            timeout: Self.readTimeout
+        )
+        defer { connection.close() }
+        var chunk = try await readChunk(group, position, at: 0, nil, from: connection)
         let total = chunk.total
         let tag = chunk.tag
         try checkCluster(chunk.bytes, of: node)
@@ -184,7 +189,7 @@ package struct BackupRun {
                 offset += UInt64(bytes.count)
                 progress("bytes of group \(group)", Int(clamping: offset), Int(clamping: total))
                 guard offset < total else { return }
-                chunk = try await readChunk(group, position, at: offset, tag, of: node)
+                chunk = try await readChunk(group, position, at: offset, tag, from: connection)
             }
         } catch {
             try write { () throws(LogStoreError) in try writer.discardGroup() }
@@ -235,13 +240,18 @@ package struct BackupRun {
         _ group: Int,
         of node: NodeConfiguration
     ) async -> Result<RESPValue, CopyError> {
-        let encryption = cluster.encryption
+        let connection = ProbeConnection(
+            to: node,
+            using: cluster.encryption,
+            timeout: Self.snapshotTimeout
+        )
+        defer { connection.close() }
         return await withTaskGroup(of: Result<RESPValue, CopyError>?.self) { tasks in
             tasks.addTask {
                 let arguments = ["HOLDFAST", "BACKUP", "CUT", "\(group)"]
                 do throws(CopyError) {
                     return .success(
-                        try await Self.send(node, arguments, Self.snapshotTimeout, encryption)
+                        try await Self.send(arguments, on: connection)
                     )
                 } catch {
                     return .failure(error)
@@ -282,14 +292,14 @@ package struct BackupRun {
         _ position: LogPosition,
         at offset: UInt64,
         _ tag: UInt64?,
-        of node: NodeConfiguration
+        from connection: ProbeConnection
     ) async throws(CopyError) -> (total: UInt64, tag: UInt64, bytes: [UInt8]) {
         var arguments = [
             "HOLDFAST", "BACKUP", "READ", "\(group)", "\(position.term.rawValue)",
             "\(position.index.rawValue)", "\(offset)",
         ]
         if let tag { arguments.append("\(tag)") }
-        let reply = try await Self.send(node, arguments, Self.readTimeout, cluster.encryption)
+        let reply = try await Self.send(arguments, on: connection)
         guard case .array(let parts) = reply, parts.count == 3,
             case .integer(let total) = parts[0], let total = UInt64(exactly: total),
             case .integer(let tag) = parts[1], let tag = UInt64(exactly: tag),
@@ -298,20 +308,12 @@ package struct BackupRun {
         return (total, tag, Array(bytes))
     }
 
-    private static func send(
-        _ node: NodeConfiguration,
-        _ arguments: [String],
-        _ timeout: Duration,
-        _ encryption: Encryption
-    ) async throws(CopyError) -> RESPValue {
+    private static func send(_ arguments: [String], on connection: ProbeConnection)
+        async throws(CopyError) -> RESPValue
+    {
         let reply: RESPValue
         do {
-            reply = try await NodeProbe.send(
-                node,
-                arguments,
-                using: encryption,
-                timeout: timeout
-            )
+            reply = try await connection.send(arguments)
         } catch {
             throw .retryable("\(error)")
         }
