@@ -11,7 +11,7 @@ struct YAMLNode {
         case mapping([(key: YAMLNode, value: YAMLNode)])
     }
 
-    let value: Value
+    fileprivate(set) var value: Value
     /// The line of the node's start, counted from 1.
     let line: Int
     /// The number of levels below the node, including those of aliases.
@@ -126,6 +126,18 @@ private final class YAMLParser {
         var pairs: [(key: YAMLNode, value: YAMLNode)] = []
         var lineByName: [String: Int] = [:]
         while let key = try node(depth: depth), let value = try node(depth: depth) {
+            // Scripts append their limits to the file that `holdfast init` has written with one.
+            if depth == 1, key.text == "limits",
+                let index = pairs.firstIndex(where: { $0.key.text == "limits" }),
+                case .mapping(let first) = pairs[index].value.value,
+                case .mapping(let later) = value.value
+            {
+                let names = Set(later.map(\.key.text))
+                pairs[index].value.value = .mapping(
+                    first.filter { !names.contains($0.key.text) } + later
+                )
+                continue
+            }
             if let name = key.text, let line = lineByName.updateValue(key.line, forKey: name) {
                 throw error("'\(name)' appears here more than once", line)
             }

@@ -551,3 +551,11 @@ struct ConfigurationTests {
         }
     }
 }
+
+@Test("limits that are appended to a file add to its own, and replace them")
+func appendedLimits() throws {
+    let more = "\nlimits: {max-memory: 1GiB, clients: 7}\nlimits: {max-memory: 2GiB}\n"
+    let limits = try ClusterConfiguration(yaml: good + more, file: "c.yaml").limits
+    #expect(limits.memoryBytesMax == 2 << 30)
+    #expect(limits.clientsMax == 7)
+}

@@ -24,6 +24,7 @@ package struct NewCluster {
     package static let portDistance = 100
     package static let defaultPort = 7101
     package static let defaultData = "/var/lib/holdfast"
+    package static let defaultMemory = "512MiB"
     static let keysName = "keys"
 
     /// The text of the configuration file.
@@ -37,7 +38,8 @@ package struct NewCluster {
         data: String = defaultData,
         replicas: Int? = nil,
         zones: [String] = [],
-        groups: Int? = nil
+        groups: Int? = nil,
+        memory: String = defaultMemory
     ) throws(SetupError) {
         guard (1...(replicas == nil ? 7 : 32)).contains(hosts.count) else {
             throw SetupError(
@@ -68,6 +70,10 @@ package struct NewCluster {
             transport:
               peers: tls
               clients: tls
+
+            # At this size a node refuses logins. Each machine needs twice as much memory.
+            limits:
+              max-memory: \(ByteSize(memory) == nil ? Self.scalar(memory) : memory)
             """
         if groups != nil || replicas != nil {
             settings += "\n\n# Shard groups. Only a restore changes their number.\n"

@@ -62,6 +62,9 @@ struct Init: ParsableCommand {
     )
     var groups: Int?
 
+    @Option(help: "How much data each node stores at most: half the memory of its machine.")
+    var maxMemory = NewCluster.defaultMemory
+
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
@@ -85,7 +88,8 @@ struct Init: ParsableCommand {
                 data: absolutePath(data),
                 replicas: replicas,
                 zones: zones.map(Self.items) ?? [],
-                groups: groups
+                groups: groups,
+                memory: maxMemory
             ).write(to: directory)
         } catch {
             fail(error.reason)
@@ -148,6 +152,10 @@ private struct NextSteps {
         let option = isForService ? "" : " --config \(config.shellWord)"
         let first = cluster.nodes[0]
         var steps = [["Keep a copy of the keys apart from the data: nothing else can decrypt it."]]
+        steps.append([
+            "Check limits.max-memory (\(cluster.limits.memoryBytesMax >> 20) MiB): it should be "
+                + "half the memory of each machine."
+        ])
         if hostCount > 1 { steps.append(copyStep) }
         if isForService, let data = first.dataDirectory, data != NewCluster.defaultData {
             steps.append([
