@@ -47,11 +47,11 @@ let product = """
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
     ClusterStatus: Bytes ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
         Transport NIOCore NIOPosix
-    HoldfastServer: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace LogStore \
-        NodeBasics NodeData PeerWire RaftCore Replica Requests Routing Scripting Sealing Secrets \
-        SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix \
+    HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands HoldfastWire Keyspace \
+        LogStore NodeBasics NodeData PeerWire RaftCore Replica Requests Routing Scripting Sealing \
+        Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix \
         ServiceLifecycle
-    holdfastd: CAllocator ClusterConfig HoldfastServer NodeBasics \
+    holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 
     HoldfastClient: Bytes HoldfastTLS HoldfastWire Configuration? Metrics? Tracing? \

@@ -69,4 +69,8 @@ extension ClusterLevel {
     package static var returnPaths: Self { fourth }
 
     package static var placesAtRotations: Self { fifth }
+    /// Tombstones and known devices give way when memory is short.
+    package static var trimmedRecords: Self { fifth }
+    /// An application's share also covers its scripts, user agents and marks of session keys.
+    package static var wholeShares: Self { fifth }
 }

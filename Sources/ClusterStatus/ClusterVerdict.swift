@@ -32,7 +32,7 @@ package struct ClusterVerdict: Sendable {
             ?? Self.judge(groups, isFlawless: faults.isEmpty, isPlaced: status.isPlaced)
         text = judged.text
         // An upgrade leaves the level `ok`, for which a script may wait before it finalizes.
-        level = judged.level == .ok && !status.fullShares.isEmpty ? .warning : judged.level
+        level = judged.level == .ok && !status.memoryWarnings.isEmpty ? .warning : judged.level
     }
 
     private static func judge(_ groups: [GroupHealth], isFlawless: Bool, isPlaced: Bool) -> (
@@ -150,10 +150,16 @@ extension ClusterStatus {
     }
 
     /// What needs attention, although no node is at fault.
-    package var warnings: [String] { fullShares + [unfinishedUpgrade].compactMap(\.self) }
+    package var warnings: [String] { memoryWarnings + [unfinishedUpgrade].compactMap(\.self) }
+
+    fileprivate var memoryWarnings: [String] {
+        nodes.filter(\.isMember).flatMap { node in
+            node.memoryWarnings.map { "\(node.name): \($0.text)" }
+        } + fullShares
+    }
 
     /// Begins at 90 %, as the alert does: a write is refused before the share reaches 100 %.
-    fileprivate var fullShares: [String] {
+    private var fullShares: [String] {
         let current = nodes.filter { $0.isMember && !$0.isAwaitingUsers }
         let shares = Dictionary(current.flatMap(\.usedShares), uniquingKeysWith: max)
         return shares.filter { $0.value >= 90 }.sorted { $0.key < $1.key }.map {

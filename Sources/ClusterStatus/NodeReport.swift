@@ -34,6 +34,7 @@ package struct NodeReport: Sendable {
     package var residentBytes: Int?
     /// The limit of `memoryBytes`; 0 for no limit.
     package var memoryBytesMax = 0
+    package var memoryWarnings: [MemoryWarning] = []
     /// The percentage of its limit that each application with a limit uses, by name.
     package var usedShares: [String: UInt64] = [:]
     package var disk = DiskCondition.ok
@@ -203,6 +204,9 @@ extension NodeReport {
         if !usedShares.isEmpty {
             lines.append("app_memory_percent:" + Self.text(usedShares.map { ($0.key, $0.value) }))
         }
+        if !memoryWarnings.isEmpty {
+            lines.append("memory_warnings:" + Self.text(memoryWarnings.map { ($0.rawValue, 1) }))
+        }
         if isStopping { lines.append("stopping:1") }
         if isAwaitingUsers { lines.append("awaiting_users:1") }
         if hasLeft { lines.append("removed:1") }
@@ -246,6 +250,8 @@ extension NodeReport {
         datasetBytes = info.number("used_memory_dataset")
         residentBytes = info["used_memory_rss"].flatMap { Int($0) }
         memoryBytesMax = info.number("maxmemory")
+        let warnings = Self.counts(info["memory_warnings"])
+        memoryWarnings = MemoryWarning.allCases.filter { warnings[$0.rawValue] != nil }
         usedShares = Self.counts(info["app_memory_percent"])
         disk = DiskCondition(rawValue: info["disk"] ?? DiskCondition.ok.rawValue) ?? .unknown
         diskFreeBytes = info["disk_free_bytes"].flatMap { UInt64($0) }

@@ -51,8 +51,9 @@ enum Limits {
     /// What all clients may hold without `limits.max-memory`, and at least with it.
     static let clientBytesDefault = 1024 * 1024 * 1024
     static let clientBytesMin = 128 * 1024 * 1024
-    /// The smallest machine of docs/operations/sizing.md.
-    static let machineBytesMin = 512 * 1024 * 1024
+    /// Ticks between two checks of the process's memory, and of the host's.
+    static let memoryCheckTicks = 10
+    static let hostMemoryTicks = 200
     /// What a connection holds is counted in these units, so that ordinary ones take no lock.
     static let uncountedBytes = 16 * 1024
     /// The memory of a request, and of a subscription, besides its arguments.
@@ -195,6 +196,8 @@ enum Limits {
     static let snapshotNice: CInt = 10
     /// Maximum snapshot bytes per reply to a backup; equal to `unsentReplyBytesMax`.
     static let backupChunkBytes = 1024 * 1024
+    /// A larger state is freed before a received snapshot is loaded, which reads that file twice.
+    static let keptStateBytesMax = 16 * 1024 * 1024
     /// Maximum peer events that are remembered to suppress repeated log messages: two kinds per
     /// peer, with room to spare.
     static let reportsMax = 64

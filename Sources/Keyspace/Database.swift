@@ -49,6 +49,12 @@ extension Keyspace {
             + databases[Int(Database.stage(of: number))].memoryBytes
     }
 
+    package var importMarkBytes: Int {
+        databases[Int(Database.marks(of: 0))..<Int(Database.stage(of: 0))].reduce(0) {
+            $0 + $1.memoryBytes
+        }
+    }
+
     /// The memory of a key, with its members.
     func memoryBytes(of key: RecordID) -> Int {
         let own = records.payload(key).count + KeyspaceLimits.recordOverheadBytes

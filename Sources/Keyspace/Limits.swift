@@ -46,7 +46,7 @@ package enum KeyspaceLimits {
     package static let callsPerTransaction = 16_384
     /// Maximum size of their arguments: they are one log entry, like the largest value.
     package static let transactionBytes = valueBytes + 1024 * 1024
-    /// Maximum number of scripts that SCRIPT LOAD keeps. Applications have a few dozen.
+    /// Maximum number of scripts that SCRIPT LOAD keeps for an application. Most have a few dozen.
     static let loadedScripts = 1_024
     /// How long an import can be repeated. Meanwhile each key that is written leaves a record.
     package static let importWindow = Milliseconds.seconds(3 * 86_400)
@@ -69,7 +69,7 @@ package enum KeyspaceLimits {
     /// index entry (13). Measured with 1,000,000 records.
     package static let recordOverheadBytes = 81
     /// What remains of that when a record is freed: table slot, timer, and its number (4).
-    static let freeSlotBytes = 28
+    package static let freeSlotBytes = 28
     /// Memory of the index that each hash or set has: three arrays, and its entry in a table.
     static let collectionOverheadBytes = 190
     /// Maximum number of record slots. Ids are 32 bits, and the top 65,536 are reserved for the

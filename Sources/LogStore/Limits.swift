@@ -70,7 +70,7 @@ enum Limits {
     static let snapshotWriteBackBytes = 256 * 1024
     /// The minimum pause after a write-back, which keeps the disk free for commits. A slower
     /// write-back is followed by an equally long pause. This caps snapshot writes at 64 MiB per
-    /// second on any disk.
+    /// second on any disk, until memory is short.
     static let snapshotPauseMin = Duration.milliseconds(4)
     /// The maximum pause. It is short because the same thread reads snapshots for followers.
     static let snapshotPauseMax = Duration.milliseconds(20)

@@ -34,48 +34,17 @@ package enum Limits {
 
     // MARK: Memory
 
-    /// With a small `limits.max-memory`, the logs get this part of it, and at least so many bytes.
-    static let logShareDivisor = 16
-    static let logBytesMin = 16 * 1024 * 1024
-
     /// A pass of a turn takes no further write once it has priced writes of this size.
     static let pricedBytesPerPass = 512 * 1024
     /// The same for their `pricingWeight`, in a whole turn. A larger transaction takes several.
     static let pricedWeightPerTurn = 8_192
     /// With a limit on memory, further writes wait once a group has reserved this much.
     static let reservedBytesMax = 8 * 1024 * 1024
-    /// A write may reserve this part of the free memory beyond its expected price.
-    static let roomShareDivisor = 64
-    /// Behind unapplied writes it reserves its worst price instead, or waits for them if the group
-    /// would hold more than this part of the free memory. Other groups need the rest.
-    static let worstShareDivisor = 4
-    /// No write waits for that reason if less than this is free, and less than this part of the
-    /// limit: ordinary writes would take one commit each.
-    static let nearlyFullBytes = 1024 * 1024
-    static let nearlyFullDivisor = 16
     /// The last write may exceed the limit by a large value. Otherwise the memory would never be
     /// full, and no alert would say why logins fail.
     static let overdraftBytes = 1024 * 1024 + 64 * 1024
-    /// A script of this size may use that too.
-    static let shortScriptBytes = 4 * 1024
-    /// Writes slow down if unfinished snapshots hold this part of the limit, and at least so many
-    /// bytes. Both are twice the size of the log at which a snapshot begins.
-    static let backlogShareDivisor = 8
-    static let backlogBytesMin = 32 * 1024 * 1024
-    /// Then a group takes this much in a tick: 5 MB a second, or ten thousand logins.
-    static let throttledBytesPerTick = 256 * 1024
-    /// Meanwhile larger writes are refused if a smaller one waits behind so many bytes: a second.
-    static let largeWriteBytes = 72 * 1024
-    static let bytesBeforeSmallWriteMax = 20 * throttledBytesPerTick
-    /// The marks of imports may exceed the limit by this part of it. At the limit, they may hold
-    /// this part of their group's memory.
-    static let markShareDivisor = 8
-    /// They may also hold this part of the limit, so that a nearly empty group ends no import.
-    static let fewMarksDivisor = 1_024
-    /// So much of the marks belongs to each key of their database, and does not count for that.
-    static let markBytesPerKey = 320
-    /// Ticks for the end of an import to commit and free memory, before another is proposed.
-    static let importEndTicks = 20
+    /// Logins, logouts and the scripts of middlewares are no larger.
+    static let smallWriteBytes = 4 * 1024
 
     // MARK: Log entries
 

@@ -36,6 +36,7 @@ extension Replica {
             entry.next == long.number
         else { return }
         swap(&machine, &long.machine)
+        if !snapshots.isStoring { machine.setPinned(false) }
         currentEntry?.isWaiting = false
         currentEntry?.longOutcome = long.outcome
     }

@@ -22,10 +22,7 @@ import StateMachine
 struct Waiters: Sendable {
     /// One token per write, in order; `nil` for the leader's own. Writes come first in the entry.
     var writes: [RequestToken?] = []
-    /// The memory that the writes may add.
-    var reservedBytes = 0
-    /// The work of applying them.
-    var steps = 0
+    var reserved = Reservation()
     /// Validations that can be answered once the entry is applied.
     var validationsToAnswer: [(proof: ValidateSession, token: RequestToken)] = []
     /// Validations to repeat once the entry is applied, because its timestamp may end the session
@@ -63,20 +60,14 @@ struct ProposalQueue: Sendable {
     private struct QueuedWrite: Sendable {
         var command: Command
         var token: RequestToken?
-        var reservedBytes = 0
-        var steps = 0
+        var reservation = Reservation()
     }
 
-    /// Client writes, in order of arrival. The first `takenCount` have been taken.
-    private var waiting: [(command: Command, token: RequestToken, tick: Int)] = []
-    private var takenCount = 0
-    private var waitingBytes = 0
-    /// The part of that before the last write that is not large.
-    private(set) var bytesBeforeSmallWrite = 0
-    /// The price of the first waiting write, if that is a transaction that takes several turns.
-    var quote: Quote?
-    /// Whether the waiting writes need an entry to be applied first.
-    var isPaused = false
+    /// What the waiting writes need first.
+    enum Pause { case commit, snapshot }
+
+    var waiting = WaitingWrites()
+    var pause: Pause?
     private var queued: [QueuedWrite] = []
     private var followUps: [QueuedFollowUp] = []
     /// The replicas' state hashes, which the leader logs so that each replica can check its own.
@@ -95,11 +86,8 @@ struct ProposalQueue: Sendable {
     private var pendingWrites = 0
     private var lastToken: UInt64 = 0
 
-    var hasWaiting: Bool { takenCount < waiting.count }
-    func hasWaiting(since tick: Int) -> Bool { hasWaiting && waiting[takenCount].tick <= tick }
-    var firstWaiting: Command? { hasWaiting ? waiting[takenCount].command : nil }
     /// Whether a turn could propose something.
-    var hasQueued: Bool { hasWaiting && !isPaused || hasProposal }
+    var hasQueued: Bool { waiting.count > 0 && pause == nil || hasProposal }
     private var hasProposal: Bool {
         !queued.isEmpty || !followUps.isEmpty || attestation != nil
             || !bootstrapCommands.isEmpty || !events.isEmpty || needsTimeEntry
@@ -110,45 +98,15 @@ struct ProposalQueue: Sendable {
     /// Returns the tick in which the oldest pending proposal of `term` was made.
     func oldestTick(in term: Term) -> Int? { pending.first { $0.position.term == term }?.tick }
 
-    /// Whether a write is queued, or pending from `term`.
-    func hasWrites(in term: Term) -> Bool {
-        !queued.isEmpty
-            || pending.contains { $0.position.term == term && !$0.waiters.writes.isEmpty }
-    }
-
-    /// Adds a write. Returns `false` if too many are waiting. Large ones leave room for others.
+    /// Adds a write. Returns `false` if too many are waiting.
     mutating func enqueue(_ command: Command, _ token: RequestToken, at tick: Int) -> Bool {
-        let bytes = command.byteCount
-        let isLarge = bytes > Limits.largeWriteBytes
-        guard pendingWrites + waiting.count < Limits.pendingWritesMax,
-            waitingBytes < Limits.waitingBytesMax * (isLarge ? 4 : 5) / 4
-        else { return false }
-        if !isLarge { bytesBeforeSmallWrite = waitingBytes }
-        waiting.append((command, token, tick))
-        waitingBytes += bytes
-        return true
-    }
-
-    /// Returns the next waiting write. Call `removeTaken` after the last.
-    mutating func takeWaiting() -> (command: Command, token: RequestToken) {
-        defer { takenCount += 1 }
-        let bytes = waiting[takenCount].command.byteCount
-        waitingBytes -= bytes
-        bytesBeforeSmallWrite = max(0, bytesBeforeSmallWrite - bytes)
-        return (waiting[takenCount].command, waiting[takenCount].token)
-    }
-
-    mutating func removeTaken() {
-        waiting.removeFirst(takenCount)
-        takenCount = 0
+        pendingWrites + waiting.count < Limits.pendingWritesMax
+            && waiting.append(command, token, at: tick)
     }
 
     /// Adds a write that has been priced to the next entry.
-    mutating func queue(_ command: Command, _ token: RequestToken, reserving bytes: Int, steps: Int)
-    {
-        queued.append(
-            QueuedWrite(command: command, token: token, reservedBytes: bytes, steps: steps)
-        )
+    mutating func queue(_ command: Command, _ token: RequestToken, _ reservation: Reservation) {
+        queued.append(QueuedWrite(command: command, token: token, reservation: reservation))
     }
 
     /// Adds a write of the leader itself. Returns `false` if the next entry has it already.
@@ -160,13 +118,13 @@ struct ProposalQueue: Sendable {
         return true
     }
 
-    /// The memory that the proposals of `term` may add. Those of earlier terms may be lost.
-    func reservedBytes(in term: Term) -> Int {
-        pending.reduce(0) { $0 + ($1.position.term == term ? $1.waiters.reservedBytes : 0) }
-    }
-
-    func steps(in term: Term) -> Int {
-        pending.reduce(0) { $0 + ($1.position.term == term ? $1.waiters.steps : 0) }
+    /// What the proposals of `term` have reserved. Those of earlier terms may be lost.
+    func reserved(in term: Term) -> Reservation {
+        var sum = Reservation()
+        for index in pending.indices where pending[index].position.term == term {
+            sum += pending[index].waiters.reserved
+        }
+        return sum
     }
 
     /// Adds a validation that needs a log entry, such as a touch that restarts the idle timeout.
@@ -195,12 +153,10 @@ struct ProposalQueue: Sendable {
     /// Removes and returns the queued requests, because this node can no longer propose them. Drops
     /// the queued commands that no client requested.
     mutating func takeQueued() -> [(Request, RequestToken)] {
-        var requests: [(Request, RequestToken)] = waiting.map { (.write($0.command), $0.token) }
+        var requests: [(Request, RequestToken)] = waiting.take { _ in true }.map {
+            (.write($0.command), $0.token)
+        }
         requests += followUps.map { (.validate($0.proof), $0.token) }
-        waiting.removeAll()
-        waitingBytes = 0
-        bytesBeforeSmallWrite = 0
-        quote = nil
         followUps.removeAll()
         attestation = nil
         bootstrapCommands = []
@@ -227,8 +183,7 @@ struct ProposalQueue: Sendable {
             let next = queued[waiters.writes.count]
             next.command.encode(into: &commands)
             waiters.writes.append(next.token)
-            waiters.reservedBytes += next.reservedBytes
-            waiters.steps += next.steps
+            waiters.reserved += next.reservation
         }
         queued.removeFirst(waiters.writes.count)
         var count = waiters.writes.count
@@ -376,8 +331,7 @@ struct ProposalQueue: Sendable {
         for index in pending.indices where pending[index].tick < start {
             expired.append(contentsOf: pending[index].waiters.tokens)
             pendingWrites -= pending[index].waiters.writes.count
-            let old = pending[index].waiters
-            pending[index].waiters = Waiters(reservedBytes: old.reservedBytes, steps: old.steps)
+            pending[index].waiters = Waiters(reserved: pending[index].waiters.reserved)
         }
         return expired
     }

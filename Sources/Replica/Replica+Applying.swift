@@ -46,7 +46,7 @@ extension Replica {
 
     /// Applies committed entries until none is left or this turn's budget is spent.
     mutating func applyCommitted(_ effects: inout ReplicaEffects) {
-        while applied < committed, applyBudget > 0, hasStepsLeft, !isStopped {
+        while applied < committed, applyBudget > 0, hasStepsLeft, !isStopped, hasState {
             // A resumed entry is the turn's last, or a snapshot might never find the gap it needs.
             applyBudget = currentEntry == nil ? applyBudget - 1 : 0
             let entry = raft.log[applied.next]
@@ -54,13 +54,12 @@ extension Replica {
             if var current = currentEntry.take() ?? begin(entry, &effects) {
                 guard applyCommands(of: &current, &effects) else { return currentEntry = current }
                 resumeValidations(of: current.waiters, &effects)
-                snapshots.recordAdded(bytes: current.waiters.reservedBytes)
             } else if isStopped {
                 return
             }
             onApply?(.finished)
             applied = applied.next
-            proposals.isPaused = false
+            if proposals.pause == .commit { proposals.pause = nil }
             snapshots.recordApplied(bytes: entry.payloadBytes)
             if applied == checkpoints.next { recordStateDigest() }
         }
@@ -151,6 +150,9 @@ extension Replica {
             // Stop if this replica's digest at the checkpoint differs from the majority's. The loop
             // may continue: `endTurn` discards all output of a stopped replica.
             if case .attest(let attestation) = command { stopIfDiverged(from: attestation) }
+            if case .trim = command, case .integer(let count) = outcome {
+                trimmedCount += Int(count)
+            }
             entry.next += 1
         }
         return true

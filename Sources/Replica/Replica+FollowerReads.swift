@@ -27,7 +27,7 @@ extension Replica {
         guard let leader = remoteLeader, leader == raft.leader, let level = peerLevels[leader]
         else { return false }
         // Earlier releases know no read requests.
-        return level.has(.followerReads) && !raft.isRepairing
+        return level.has(.followerReads) && !raft.isRepairing && hasState
             && ticks >= followerReads.pausedUntilTick
     }
 

@@ -16,7 +16,7 @@ extension Replica {
             snapshots.isDue(at: applied, storedIndex: stored, stateBytes: stateBytes, tick: ticks)
         else { return }
         if snapshots.canPostpone(at: applied, storedIndex: stored, stateBytes: stateBytes),
-            raft.strandsFollower(snapshotAt: applied)
+            memoryLimit?.logRoom.isUsedUp != true, raft.strandsFollower(snapshotAt: applied)
         {
             return snapshots.postpone(in: ticks)
         }
@@ -32,6 +32,7 @@ extension Replica {
         )
         snapshots.recordStarted(at: applied)
         effects.snapshotsToWrite = [SnapshotCapture(mark: mark, machine: machine)]
+        machine.setPinned(true)
     }
 
     /// Requests a snapshot for a backup. It will cover the entry at `index`, which must be applied.
@@ -54,13 +55,17 @@ extension Replica {
     /// Records that the snapshot to write is durable, so the log up to it can be removed.
     package mutating func snapshotStored(_ mark: SnapshotMark) {
         snapshots.recordStored()
+        machine.setPinned(false)
         raft.step(.snapshotStored(mark), into: &raftEffects)
     }
 
     /// Records that the snapshot to write was abandoned: it was superseded by a newer one
     /// from the leader, or the disk was full. The log stays. The next snapshot is created when it
     /// is due, or after a pause if a follower or a backup needs one.
-    package mutating func snapshotAbandoned() { snapshots.recordAbandoned(in: ticks) }
+    package mutating func snapshotAbandoned() {
+        snapshots.recordAbandoned(in: ticks)
+        machine.setPinned(false)
+    }
 
     /// Passes on a chunk of this node's snapshot that `effects.fetch` requested.
     package mutating func fetched(_ fetch: SnapshotFetch, _ chunk: FetchedChunk) {
@@ -73,11 +78,34 @@ extension Replica {
         raft.step(.chunkStored(position, through: end), into: &raftEffects)
     }
 
+    /// `false` from `releaseState` until a snapshot is loaded. Meanwhile the replica stores entries
+    /// and votes, but applies nothing, serves no reads and does not campaign.
+    package var hasState: Bool { releasedBytes == nil }
+
+    /// Gives up the state, so that it is not in memory beside the received snapshot at `mark`.
+    /// Returns it, to be freed; `nil` if it is still needed. Call this between turns, after all
+    /// allowed reads. Then `snapshotReceived` must follow, or the process must end.
+    package mutating func releaseState(for mark: SnapshotMark, into effects: inout ReplicaEffects)
+        -> StateMachine?
+    {
+        guard hasState, raft.role == .follower, mark.position.index > raft.commit,
+            receivedSnapshot == nil
+        else { return nil }
+        releasedBytes = machine.memoryBytes
+        abandonCurrentEntry(&effects)
+        abandonFollowerReads(&effects)
+        for waiting in barriers.takeAll() { handle(waiting, &effects) }
+        defer { machine = machine.withoutRecords }
+        return machine
+    }
+
     /// Records that the snapshot at `mark` is complete and durable, with the state `machine`. It is
-    /// ignored if this replica has committed later entries meanwhile.
+    /// ignored if this replica has its state, and has committed later entries meanwhile.
     package mutating func snapshotReceived(_ mark: SnapshotMark, _ machine: StateMachine) {
         raft.step(.snapshotReceived(mark), into: &raftEffects)
-        if raftEffects.restore == mark {
+        if raftEffects.restore == mark
+            || !hasState && receivedSnapshot == nil && mark.position.index > applied
+        {
             receivedSnapshot = SnapshotCapture(mark: mark, machine: machine)
         }
     }
@@ -87,15 +115,19 @@ extension Replica {
         raft.step(.snapshotDamaged(position), into: &raftEffects)
     }
 
-    /// Replaces the state machine after the core has replaced the log up to `mark` with a snapshot.
-    mutating func restore(_ mark: SnapshotMark, _ effects: inout ReplicaEffects) {
-        guard let received = receivedSnapshot, received.mark == mark else {
+    /// Replaces the state machine by that of a received snapshot.
+    mutating func restoreReceivedSnapshot(_ effects: inout ReplicaEffects) {
+        guard let received = receivedSnapshot, received.mark == raftEffects.restore ?? received.mark
+        else {
             preconditionFailure("the core loads the snapshot that it received")
         }
+        let mark = received.mark
         precondition(mark.position.index > applied, "a snapshot never moves the state back")
         receivedSnapshot = nil
         abandonCurrentEntry(&effects)
         machine = received.machine
+        releasedBytes = nil
+        relief = MemoryRelief()
         stepsBeforeTurn = machine.steps
         effects.hasSkippedEntries = true
         applied = mark.position.index

@@ -19,7 +19,7 @@
 //   +Divergence      compares the state with that of the other replicas
 //   +FollowerReads   serves reads and validations while another node leads
 //   +Level           enforces and raises the cluster level (feature version)
-//   +Memory          refuses the writes that exceed the budget or the memory
+//   +Memory          lets writes wait, or refuses them, and frees history
 //   +Placement       drops the replica of a group that has moved away
 //   +Reads           serves reads and validations
 //   +Snapshots       creates and loads snapshots
@@ -53,14 +53,12 @@ package struct Replica: Sendable {
     var applyBudget = 0
     /// The state machine's `steps` when this turn began, less the charges beyond that count.
     var stepsBeforeTurn = 0
-    /// The size of the recent writes, if they are being slowed down. Each tick takes some off.
-    var throttledBytes = 0
-    /// The `pricingWeight` of the writes that this turn has priced.
-    var pricedWeight = 0
-    /// The tick from which a full memory may end another import.
-    var nextImportEndTick = 0
-    /// The last entry of the log when a `Command.trim` was queued.
-    var lastBeforeTrim = LogIndex.zero
+    var admission = WriteAdmission()
+    var relief = MemoryRelief()
+    /// The tombstones and records of devices that this replica has removed early.
+    package internal(set) var trimmedCount = 0
+    /// The memory of the state that was given up for a snapshot, until that is loaded.
+    var releasedBytes: Int? { didSet { updateCandidacy() } }
     /// The entry after `applied`, if a turn has applied a part of it.
     var currentEntry: EntryInProgress?
 
@@ -72,11 +70,9 @@ package struct Replica: Sendable {
     /// The reason to stop. Once set, this replica has no more effects.
     private var stopReason: StopReason?
     /// The free space that the driver last measured. It applies to all later requests.
-    package var space = SpaceLevel.ample { didSet { raft.isDiskFull = space == .exhausted } }
+    package var space = SpaceLevel.ample { didSet { updateCandidacy() } }
     /// A leader refuses the commands that do not fit. The driver updates it before each turn.
     package var memoryLimit: MemoryLimit?
-    /// What each application with a limit may store in this group, given the node's other groups.
-    package var quotas: [Quota] = []
     /// Whether the cluster is being created, so that no earlier release has served the group.
     /// Cleared if a peer turns out to run the first release.
     package var isNewCluster = false
@@ -147,6 +143,9 @@ package struct Replica: Sendable {
 
     package var isLeader: Bool { raft.isLeader }
 
+    /// A node without its state could serve as little as one without disk space.
+    private mutating func updateCandidacy() { raft.isDiskFull = space == .exhausted || !hasState }
+
     // MARK: Inputs
 
     /// Accepts a client's request that arrived `waited` ticks ago. The answer is in the effects of
@@ -181,6 +180,7 @@ package struct Replica: Sendable {
     /// Processes a message that arrived at monotonic time `now`.
     @discardableResult
     package mutating func receive(_ message: Message, at now: Instant) -> TurnLength {
+        guard !hasNoRoom(for: message) else { return .whole }
         let wasSuspected = message.from == suspectedLeader
         if wasSuspected {
             suspectedLeader = nil
@@ -232,7 +232,6 @@ package struct Replica: Sendable {
         setClock(now)
         raft.step(.tick, into: &raftEffects)
         ticks += 1
-        throttledBytes = max(0, throttledBytes - Limits.throttledBytesPerTick)
         // Without a majority this node can neither lead nor learn the outcome of a write. An early
         // error lets clients try another node.
         let waitMax = raft.isPartitioned ? 2 * raft.configuration.electionTicks : .max
@@ -278,7 +277,7 @@ package struct Replica: Sendable {
         followerReads.ownTime = wallTime
         applyBudget = tuning.appliedPerTurnMax
         stepsBeforeTurn = machine.steps
-        pricedWeight = 0
+        admission.weight = 0
         // This comes first, so that no further command is applied while much of it remains.
         if !machine.keyspace.isSettled { machine.settle(steps: tuning.stepsPerTurnMax) }
         if stopReason == nil { runTurn(at: wallTime, &effects) }
@@ -300,7 +299,7 @@ package struct Replica: Sendable {
         if !machine.keyspace.isSettled {
             machine.settle(steps: tuning.stepsPerTurnMax - (machine.steps &- stepsBeforeTurn))
         }
-        if isBetweenEntries { startSnapshotIfDue(&effects) }
+        if isBetweenEntries, hasState { startSnapshotIfDue(&effects) }
         effects.redirect = parkedRequests.count == 0 ? remoteLeader : nil
         effects.isUnfinished = isUnfinished
     }
@@ -312,8 +311,8 @@ package struct Replica: Sendable {
     }
 
     @inline(never) private var isUnfinished: Bool {
-        applied < committed && currentEntry?.isWaiting != true || proposals.hasQueued
-            || barriers.hasQueued || !machine.keyspace.isSettled
+        applied < committed && hasState && currentEntry?.isWaiting != true || proposals.hasQueued
+            || barriers.hasQueued || relief.isSearching || !machine.keyspace.isSettled
     }
 
     /// Hands the queued writes and reads to Raft, then processes its effects.
@@ -343,7 +342,7 @@ package struct Replica: Sendable {
 
     private mutating func proposeQueued(at now: MachineTime, _ effects: inout ReplicaEffects) {
         raiseLevelIfNew()
-        priceWaitingWrites(&effects)
+        admitWaitingWrites(&effects)
         let canProposeTime = !proposals.hasQueued && space != .exhausted
         if canProposeTime, isTimeEntryDue(at: now) { proposals.enqueueTimeEntry() }
         while let proposal = proposals.nextProposal(at: now, tick: ticks) {
@@ -400,7 +399,9 @@ package struct Replica: Sendable {
         forwardRaftEffects(&effects)
         if let violation = raftEffects.violation { stop(.violation(violation)) }
         if let loss = raftEffects.loss { effects.loss = loss }
-        if let mark = raftEffects.restore { restore(mark, &effects) }
+        if raftEffects.restore != nil || !hasState && receivedSnapshot != nil {
+            restoreReceivedSnapshot(&effects)
+        }
         if let through = raftEffects.applyThrough { committed = through }
         applyCommitted(&effects)
         for barrier in raftEffects.readable {
@@ -441,6 +442,7 @@ package struct Replica: Sendable {
         _ effects: inout ReplicaEffects
     ) {
         tally.removeAll()
+        relief = MemoryRelief()
         abandonFollowerReads(&effects)
         if leadership.role != .leader {
             for waiting in barriers.takeAll() { handle(waiting, &effects) }

@@ -160,6 +160,8 @@ package struct Tuning: Sendable {
     package var stepsPerCommandMax: Int?
     /// Maximum committed but unapplied entries before a leader refuses writes.
     package var applyLagMax = 65_536
+    /// The number of groups that share the node's memory.
+    package var groupCount = 1
 
     package init(parkingTicks: Int, pendingTicks: Int) {
         self.parkingTicks = parkingTicks

@@ -1,5 +1,4 @@
-// The requests to a group and their answers, matched by a token. The RESP layer chooses the token;
-// the replica never interprets it.
+// The requests to a group and their answers, matched by a token. The RESP layer chooses the token.
 
 package import Bytes
 package import HoldfastWire
@@ -9,8 +8,13 @@ package import StateMachine
 /// Identifies a request in its answer. Unique among the unanswered requests of one replica.
 package struct RequestToken: RawRepresentable, Hashable, Sendable {
     package var rawValue: UInt64
+    /// Equal for the writes that must keep their order. No part of the token's identity.
+    package var client: UInt32 = 0
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
+
+    package static func == (left: Self, right: Self) -> Bool { left.rawValue == right.rawValue }
+    package func hash(into hasher: inout Hasher) { hasher.combine(rawValue) }
 }
 
 /// One request to a group. The proof is boxed to keep the queues of reads small.
@@ -66,6 +70,6 @@ package enum Answer: Sendable {
 }
 
 extension Command {
-    /// Whether the write is larger than any session, so that logins and logouts go first.
-    package var isLarge: Bool { byteCount > Limits.largeWriteBytes }
+    /// Whether the write may pass those that wait for a snapshot.
+    package var isSmall: Bool { byteCount <= Limits.smallWriteBytes }
 }

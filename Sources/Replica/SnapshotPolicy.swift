@@ -28,11 +28,11 @@ struct SnapshotPolicy: Sendable {
     private var baseIndex: LogIndex
     /// The payload bytes applied since `baseIndex`.
     private var appliedBytes = 0
-    /// The log that the latest snapshot replaces, and what this leader has added since its start.
-    private var pinnedBytes = 0
+    /// The log that the latest snapshot replaces.
+    private var replacedBytes = 0
 
     /// Whether a snapshot was started and is neither stored nor abandoned yet.
-    private var isStoring = false
+    private(set) var isStoring = false
     /// Whether the newest snapshot is unusable, and no replacement has been started.
     private var needsReplacement = false
     /// Whether this log is the largest of a node whose logs exceed their budget.
@@ -95,7 +95,7 @@ struct SnapshotPolicy: Sendable {
             return false
         }
 
-        return LogUse(log: logBytes(at: applied), state: stateBytes).isWorthSnapshot
+        return isOverBudget || LogUse(log: logBytes(at: applied), state: stateBytes).isWorthSnapshot
     }
 
     /// Returns whether a due snapshot may be postponed for a follower that still needs the log.
@@ -140,13 +140,9 @@ struct SnapshotPolicy: Sendable {
     /// Counts the payload of an applied entry.
     mutating func recordApplied(bytes count: Int) { appliedBytes += count }
 
-    /// Counts what the writes of an entry may have added. The values that they replace stay in
-    /// memory while a snapshot is written.
-    mutating func recordAdded(bytes count: Int) { pinnedBytes += count }
-
-    /// About the memory that waits for the end of a snapshot that is being stored, or postponed.
-    var backlogBytes: Int {
-        isStoring ? pinnedBytes + appliedBytes : postponedTick == nil ? 0 : appliedBytes
+    /// The memory of the log, including the part that an unfinished snapshot replaces.
+    func heldLogBytes(at applied: LogIndex) -> Int {
+        logBytes(at: applied) + (isStoring ? replacedBytes : 0)
     }
 
     /// Records that a snapshot at `applied` was started.
@@ -154,7 +150,7 @@ struct SnapshotPolicy: Sendable {
         precondition(!isStoring, "one snapshot at a time")
         isStoring = true
         needsReplacement = false
-        pinnedBytes = logBytes(at: applied)
+        replacedBytes = logBytes(at: applied)
         measureGrowth(from: applied)
     }
 

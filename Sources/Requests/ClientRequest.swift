@@ -143,8 +143,6 @@ final class RequestStep {
     var place = Place.here
     /// Whether an attempt to reach a leader has failed.
     var wasPostponed = false
-    /// Whether the leader was too busy for the last attempt, as opposed to unknown or unreachable.
-    var metBusyLeader = false
     var confirmation = Confirmation.notNeeded
     /// The identity under which this node forwards the write.
     var ticket: ForwardTicket?

@@ -162,7 +162,7 @@ extension StateMachine {
         for id in usedRecords where [.session, .tombstone, .devices].contains(records.kind(id)) {
             rest.count(records.payload(id), sign: -1)
         }
-        if rest.all.contains(where: { $0 != Stored() }) {
+        if rest.all.contains(where: { $0 != SessionUsage.Counts() }) {
             violations.append("the memory of the applications does not add up")
         }
     }
@@ -180,6 +180,13 @@ extension StateMachine {
                     violations.append("agent \(id) is not found by its text")
                 }
             }
+        }
+        var recounted = SharedAgents()
+        for id in usedRecords where isSession(id) {
+            try? recounted.restoreUse(by: SessionView(payload: records.payload(id)), in: records)
+        }
+        if recounted.bytesByApplication != agents.bytesByApplication {
+            violations.append("agents are charged wrongly")
         }
         if uses != agents.uses || !agents.areAllUsed { violations.append("agents are miscounted") }
     }

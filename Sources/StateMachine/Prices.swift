@@ -200,6 +200,26 @@ extension Command {
         if case .call(let call) = unwrapped { [call] } else { transaction?.calls ?? [] }
     }
 
+    /// Hashes of the keys, or of the subject, that the command concerns. `nil` if it may concern
+    /// any. Commands on an existing session have none: no order of them brings a session back.
+    package func footprint(in state: borrowing StateMachine) -> [UInt32]? {
+        switch unwrapped {
+        case .call, .transaction, .script:
+            var hashes: [UInt32] = []
+            for call in calls {
+                guard !call.command.flags.contains(.wholeDatabase) else { return nil }
+                for key in call.keys { hashes.append(state.keyspace.hash(key.name)) }
+            }
+            return hashes
+        case .create(let create): return [state.keyspace.hash(create.subject)]
+        case .revokeAll(let revoke): return [state.keyspace.hash(revoke.subject)]
+        case .renew, .revoke, .rotate, .refresh, .setFields, .unsetFields, .takeField, .lock,
+            .unlock, .challenge, .prove, .bind, .handOver, .adopt:
+            return []
+        default: return nil
+        }
+    }
+
     /// The size of the strings that a client can make large.
     package var byteCount: Int {
         switch self {

@@ -78,7 +78,8 @@ extension StateMachine {
                 // The parent's record numbers mean nothing here.
                 let session = SessionView(payload: payload)
                 let agent = parent.agent(of: session)
-                copy = session.with(agent: agent, retainAgent(agent)).payload
+                copy =
+                    session.with(agent: agent, retainAgent(agent, for: session.application)).payload
             }
             let record = insertRecord(copy, deadline: parent.records.deadline(source))
             sessions.insert(record, hash: hash(handle))

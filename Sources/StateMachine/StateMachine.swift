@@ -133,10 +133,7 @@ package struct StateMachine: Sendable {
             return keyspace.apply(effects: effects)
                 ? .value(Array(reply)[...]) : .refused(.keysChanged)
         case .sessionKeys(let change): return .reply(keyspace.apply(change))
-        case .trim(let markBytes, let eventBytes):
-            keyspace.sessionKeys.evictMarks(beyond: markBytes, at: time)
-            events.trim(to: eventBytes)
-            return .ok
+        case .trim(let trim): return apply(trim)
         case .keepTogether:
             isTogether = true
             return .ok

@@ -61,6 +61,15 @@ struct ClusterVerdictTests {
         #expect(status([high + " awaiting_users:1", "1 2", "1 2"]).warnings.isEmpty)
     }
 
+    @Test("a node's warnings about its memory are in the verdict")
+    func memory() {
+        let verdict = ClusterVerdict(
+            status(["1 2", "1 2 memory_warnings:later=1,slowed=1", "1 2"])
+        )
+        #expect(verdict.level == .warning)
+        #expect(verdict.reasons == ["n2: \(MemoryWarning.slowed.text)"])
+    }
+
     @Test("a node that its peers refuse is not up, and not counted, whatever it reports itself")
     func refused() {
         let status = status(["1 2 refuses_disks_of:3", "1 2 refuses_disks_of:3", "1 2"])

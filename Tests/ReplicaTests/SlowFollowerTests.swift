@@ -56,7 +56,7 @@ struct SlowFollowerTests {
         var (rounds, backlog) = (0, 0)
         while group[away].applied != group[leader].applied, rounds < 400 {
             Self.round(at: leader, pieces: 1, &group)
-            backlog = group[leader].snapshotBacklog
+            backlog = group[leader].memoryUse.backlog
             rounds += 1
         }
         #expect(group.counts.installs == 1)
@@ -67,7 +67,49 @@ struct SlowFollowerTests {
         for _ in 0..<20 { Self.round(at: leader, pieces: 1, &group) }
         #expect(group.counts.cuts > cuts, "the postponed snapshot is created")
         group.settle()
-        #expect(group[leader].snapshotBacklog == 0)
+        #expect(group[leader].memoryUse.backlog < backlog)
+        expectEqualMachines(&group)
+    }
+
+    @Test("no snapshot is postponed once the log has no room")
+    func noRoom() {
+        var (group, leader, _) = Self.group()
+        for _ in 0..<80 { Self.round(at: leader, pieces: 1, &group) }
+        let before = group[leader].raft.snapshot
+        group.setLogRoom(0, at: leader)
+        Self.round(at: leader, pieces: 0, &group)
+        #expect(group[leader].raft.snapshot != before)
+    }
+
+    @Test("a follower without its state applies and serves nothing, until the snapshot is loaded")
+    func released() {
+        var group = Group()
+        let leader = group.elect()
+        let follower = group.followers(of: leader)[0]
+        group.write(store("a"), at: leader)
+        group.rest()
+        group.isolate(follower)
+        group.write(store("b"), at: leader)
+        let state = group[leader].machine
+        let mark = SnapshotMark(
+            position: group[leader].raft.log.last,
+            membership: group[leader].raft.membership
+        )
+        let before = group[follower]
+        group.turn(follower) { replica, effects in
+            _ = replica.releaseState(for: mark, into: &effects)
+        }
+        #expect(!group[follower].machine.has("a"))
+        #expect(group[follower].memoryUse.data == before.memoryUse.data)
+        // The log overtakes the snapshot.
+        group.heal()
+        group.write(store("c"), at: leader)
+        group.tickAll(count: 5)
+        #expect(group[follower].raft.commit > mark.position.index)
+        #expect(group[follower].applied == before.applied)
+        #expect(!group[follower].readsAtFollower)
+        group.turn(follower) { replica, _ in replica.snapshotReceived(mark, state) }
+        #expect(["a", "b", "c"].allSatisfy(group[follower].machine.has))
         expectEqualMachines(&group)
     }
 

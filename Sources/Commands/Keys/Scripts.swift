@@ -5,6 +5,7 @@
 import Bytes
 package import HoldfastWire
 import Keyspace
+import StateMachine
 
 /// One call of a script.
 package struct Script: Sendable {
@@ -38,8 +39,12 @@ package struct Script: Sendable {
 
     package static var flush: KeyedOperation { atGroupZero(["FLUSHDB"]) }
 
-    /// The write that stores this script. Its reply is the sum.
-    package var load: KeyedOperation { Self.atGroupZero(["SCRIPT", sum], [(source ?? [])[...]]) }
+    /// Returns the write that stores this script. Its reply is the sum.
+    func load(for owner: ApplicationID?) -> KeyedOperation {
+        let text = (source ?? [])[...]
+        guard let owner else { return Self.atGroupZero(["SCRIPT", sum], [text]) }
+        return Self.atGroupZero(["SCRIPT.OF", sum], [text, [owner.number]])
+    }
 
     private static func atGroupZero(_ words: [String], _ more: [ArraySlice<UInt8>] = [])
         -> KeyedOperation

@@ -2,6 +2,7 @@
 // node does not know, and then goes to its own group.
 
 package import HoldfastWire
+package import StateMachine
 
 /// The scripts that a node knows, and those that it may run.
 package protocol ScriptSources: AnyObject {
@@ -76,8 +77,10 @@ package final class ProgramPlan: Plan {
 }
 
 extension ScriptCommand {
+    /// `owner` is `nil` below the level at which scripts have one.
     package func plan(
         in scope: KeyScope,
+        owner: @autoclosure () -> ApplicationID?,
         _ sources: any ScriptSources,
         _ secrets: any SessionSecrets
     ) throws(ErrorReply) -> any Plan {
@@ -86,7 +89,7 @@ extension ScriptCommand {
             return ProgramPlan(try Program(script, in: scope), of: nil, sources, secrets)
         case .load(let script):
             try sources.check(script)
-            return MappedStep(script.load)
+            return MappedStep(script.load(for: owner()))
         case .exists(let sums):
             return MappedStep(Script.lookup(sums)) { reply in
                 guard case .array(let stored) = reply else { return reply }

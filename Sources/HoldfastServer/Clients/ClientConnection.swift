@@ -134,6 +134,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     private var hasCapacity: Bool {
         guard state.isBeforeLogin else {
             return pipeline.hasCapacity && (!isShortOfMemory || pipeline.isEmpty)
+                && (!pipeline.hasWriteBacklog || state.isFromNode)
         }
         return pipeline.isEmpty && output.unconfirmedBytes == 0
             && output.queuedBytes < Limits.beforeLoginBytesMax

@@ -13,6 +13,7 @@ import HoldfastWire
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import Replica
 import Synchronization
 
 /// A connection among those of all reactors.
@@ -124,7 +125,7 @@ extension ServerLimits {
     /// Returns how much of `held` the clients may keep. The manual asks for a machine with twice
     /// the limit on data; snapshots, the allocator and clients do not fit if all peak at once.
     func clientBytesMax(held: Int, dataBytes: Int, residentBytes: Int) -> Int {
-        let machine = max(Limits.machineBytesMin, 2 * max(memoryBytesMax, dataBytes))
+        let machine = LogBudget.machineBytes(forLimit: max(memoryBytesMax, dataBytes))
         return max(clientBytesKept, held + machine / 8 * 7 - residentBytes)
     }
 }

@@ -10,6 +10,7 @@ import NodeBasics
 import RaftCore
 import Requests
 import StateMachine
+import Synchronization
 
 struct NodeInfo {
     /// The version of Redis whose behavior this node follows.
@@ -70,17 +71,24 @@ struct NodeInfo {
                 "maxclients:\(report.clients.max)",
             ]
         case "Memory":
+            let resident = report.residentBytes.map { ["used_memory_rss:\($0)"] } ?? []
+            let parts = node.board.memoryParts.map { "used_memory_\($0.name):\($0.bytes)" }
             return [
                 "used_memory:\(report.memoryBytes)", "maxmemory:\(report.memoryBytesMax)",
                 "maxmemory_policy:noeviction", "used_memory_dataset:\(report.datasetBytes)",
                 "mem_clients_normal:\(report.clients.memoryBytes)",
-            ] + (report.residentBytes.map { ["used_memory_rss:\($0)"] } ?? [])
+                "mem_backlog:\(node.backlog.load(ordering: .relaxed))",
+                "allocator_frag_bytes:\(node.unusedBytes.load(ordering: .relaxed))",
+                "total_system_memory:\(node.memoryWatch.withLockedValue(\.hostBytes))",
+            ] + resident + parts
         case "Persistence":
             let status = report.disk == .stalled || report.disk == .full ? "err" : "ok"
             return ["loading:0", "aof_enabled:1", "aof_last_write_status:\(status)"]
         case "Stats":
             return [
                 "evicted_clients:\(report.clients.evicted)",
+                "trimmed_records:\(node.board.trimmedCount)",
+                "writes_slowed_ms:\(node.memoryWatch.withLockedValue(\.slowedMilliseconds))",
                 "longest_turn_cpu_usec:\(node.longestTurn.withLockedValue { $0 })",
                 "total_connections_received:\(report.clients.accepted)",
                 "total_commands_processed:\(node.answeredRequests)",

@@ -4,8 +4,10 @@
 import Bytes
 import ClusterConfig
 import ClusterStatus
+import NIOConcurrencyHelpers
 import RaftCore
 import StateMachine
+import Synchronization
 
 struct Metrics {
     static let type = "text/plain; version=0.0.4; charset=utf-8"
@@ -87,13 +89,43 @@ struct Metrics {
         }
     }
 
-    private mutating func writeResources() {
+    private mutating func writeMemory() {
+        let watch = node.memoryWatch.withLockedValue { $0 }
         output.gauge("holdfast_memory_bytes", "Memory of sessions and values.", report.memoryBytes)
+        output.family("holdfast_memory_part_bytes", .gauge, "What fills that memory.") { family in
+            for (name, bytes) in node.board.memoryParts { family.sample(["part": name], bytes) }
+        }
         output.gauge(
             "holdfast_memory_limit_bytes",
             "limits.max-memory; 0 for no limit.",
             report.memoryBytesMax
         )
+        output.gauge(
+            "holdfast_machine_memory_bytes",
+            "Memory of the machine or container.",
+            watch.hostBytes
+        )
+        output.gauge(
+            "holdfast_backlog_bytes",
+            "Memory of logs, and of old values in snapshots.",
+            node.backlog.load(ordering: .relaxed)
+        )
+        output.counter(
+            "holdfast_trimmed_records_total",
+            "Tombstones and records of devices that gave way to logins.",
+            node.board.trimmedCount
+        )
+        output.family(
+            "holdfast_writes_slowed_seconds_total",
+            .counter,
+            "Time in which writes waited for snapshots."
+        ) {
+            $0.sample([:], microseconds: UInt64(watch.slowedMilliseconds) * 1_000)
+        }
+    }
+
+    private mutating func writeResources() {
+        writeMemory()
         if let free = report.diskFreeBytes {
             output.gauge("holdfast_disk_free_bytes", "Free space on the disk with the data.", free)
         }
@@ -342,103 +374,5 @@ struct Metrics {
             "Groups in which this node does not vote, since it has lost a part of their log.",
             report.repairing
         )
-    }
-}
-
-/// The output in the text format of Prometheus.
-struct MetricsOutput {
-    enum Kind: String {
-        case gauge
-        case counter
-        case histogram
-    }
-
-    private(set) var text = ""
-    private var name = ""
-
-    mutating func family(
-        _ name: String,
-        _ kind: Kind,
-        _ help: String,
-        _ body: (inout MetricsOutput) -> Void
-    ) {
-        text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n"
-        self.name = name
-        body(&self)
-    }
-
-    mutating func gauge(_ name: String, _ help: String, _ value: some BinaryInteger) {
-        family(name, .gauge, help) { $0.sample([:], value) }
-    }
-
-    mutating func counter(_ name: String, _ help: String, _ value: some BinaryInteger) {
-        family(name, .counter, help) { $0.sample([:], value) }
-    }
-
-    mutating func sample(_ labels: KeyValuePairs<String, String>, _ value: some BinaryInteger) {
-        line(name, Array(labels), "\(value)")
-    }
-
-    mutating func sample(_ labels: KeyValuePairs<String, String>, microseconds: UInt64) {
-        line(name, Array(labels), Self.seconds(microseconds))
-    }
-
-    mutating func histogram(_ labels: KeyValuePairs<String, String>, _ histogram: Histogram) {
-        let count = histogram.count
-        // Always writes the same buckets: `rate()` needs a sample from before a bucket's first use.
-        // The bounds are the powers of two from 64 microseconds to 2^24 (about 17 seconds).
-        var buckets = histogram.cumulativeBuckets
-        var next = buckets.last?.microseconds ?? 1
-        while next < 1 << 24 {
-            next *= 2
-            buckets.append((next, count))
-        }
-        for (microseconds, count) in buckets where 64...(1 << 24) ~= microseconds {
-            let bound = (key: "le", value: Self.seconds(microseconds))
-            line(name + "_bucket", Array(labels) + [bound], "\(count)")
-        }
-        line(name + "_bucket", Array(labels) + [(key: "le", value: "+Inf")], "\(count)")
-        line(name + "_sum", Array(labels), Self.seconds(histogram.sum))
-        line(name + "_count", Array(labels), "\(count)")
-    }
-
-    private mutating func line(
-        _ name: String,
-        _ labels: [(key: String, value: String)],
-        _ value: String
-    ) {
-        let pairs = labels.map { "\($0.key)=\"\(Self.escaped($0.value))\"" }
-        let list = pairs.isEmpty ? "" : "{\(pairs.joined(separator: ","))}"
-        text += "\(name)\(list) \(value)\n"
-    }
-
-    private static func escaped(_ text: String) -> String {
-        text.unicodeScalars.map { scalar in
-            switch scalar {
-            case "\\": "\\\\"
-            case "\"": "\\\""
-            case "\n": "\\n"
-            default: String(scalar)
-            }
-        }.joined()
-    }
-
-    private static func seconds(_ microseconds: UInt64) -> String {
-        let fraction = "\(microseconds % 1_000_000)"
-        let zeros = String(repeating: "0", count: 6 - fraction.count)
-        return "\(microseconds / 1_000_000).\(zeros)\(fraction)"
-    }
-
-    mutating func write(_ statistics: ProcessStatistics) {
-        gauge(
-            "process_resident_memory_bytes",
-            "Memory of the process that is in RAM.",
-            statistics.residentBytes
-        )
-        family("process_cpu_seconds_total", .counter, "CPU time of the process.") {
-            $0.sample([:], microseconds: statistics.cpuMicroseconds)
-        }
-        gauge("process_open_fds", "Open files and connections.", statistics.openFiles)
-        gauge("process_max_fds", "Limit of open files and connections.", statistics.openFilesMax)
     }
 }

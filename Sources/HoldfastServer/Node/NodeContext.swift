@@ -41,10 +41,14 @@ final class NodeContext: Sendable {
     /// One for each reactor.
     let meters: [ReactorMeter]
     let slowLog = SlowLog()
-    /// The sum of `Replica.memoryUse` over all groups.
+    /// The sums of `Replica.memoryUse` over all groups.
     let memoryUse = Atomic(0)
-    /// The same of `Replica.snapshotBacklog`.
-    let snapshotBacklog = Atomic(0)
+    let backlog = Atomic(0)
+    /// Whether a reactor has seen writes wait for a snapshot, since `Housekeeper` last asked.
+    let wasSlowed = Atomic(false)
+    /// See `allocator_unused_bytes`.
+    let unusedBytes = Atomic(0)
+    let memoryWatch = NIOLockedValueBox(MemoryWatch())
     /// The memory of each application that has a limit, by its number.
     let applicationMemory = NIOLockedValueBox([Int](repeating: 0, count: ApplicationID.count))
     /// Answers HOLDFAST REPORT; `nil` until the node has started.

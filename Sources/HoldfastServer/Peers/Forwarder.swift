@@ -86,7 +86,7 @@ final class Forwarder {
         // A live peer that has accepted the connection is busy, even if the handshake is not done.
         complete(expired, isOpen || (isAlive && channel != nil) ? .busy : .notDone)
         // The kernel of a frozen peer accepts connections. Its groups may have new leaders by now.
-        if !isOpen, !isAlive { withdrawAll() }
+        if !isOpen, !isAlive { complete(queue.expire(before: .max), .notDone) }
         guard let channel, !queue.isEmpty else { return }
         recallIfNeeded()
         if let sign = queue.signOfLife(at: reactor.ticks) {
@@ -101,7 +101,7 @@ final class Forwarder {
 
     /// Returns the unsent requests of these connections, and recalls the others.
     func withdraw(_ clients: Set<UInt64>) {
-        complete(queue.withdraw(clients), .notDone)
+        complete(queue.withdraw(clients), .busy)
         recallIfNeeded()
     }
 
@@ -113,7 +113,7 @@ final class Forwarder {
         }
     }
 
-    func withdrawAll() { complete(queue.expire(before: .max), .notDone) }
+    func withdrawAll() { complete(queue.expire(before: .max), .busy) }
 
     /// Returns all requests now. Those that were sent must not reach the peer later: their clients
     /// may have given them up by then.

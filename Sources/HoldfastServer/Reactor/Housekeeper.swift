@@ -1,12 +1,15 @@
 // The periodic work of a node, which its first reactor does for all: it watches the disk, its free
-// space and the host's clock, and lets the disk and snapshot threads clean up.
+// space, the memory and the host's clock, and lets the disk and snapshot threads clean up.
 
 import Bytes
+import CAllocator
 import ClusterConfig
 import Keyspace
 import Logging
+import NIOConcurrencyHelpers
 import RaftCore
 import Replica
+import Synchronization
 
 final class Housekeeper {
     private let reactor: Reactor
@@ -26,6 +29,7 @@ final class Housekeeper {
         reactor.tickSentinels()
         watchDisk()
         watchClock()
+        watchMemory(at: ticks)
         node.disk.continueCleaning()
         if ticks % Limits.spaceCheckTicks == 0 { watchSpace() }
         if ticks % Limits.bootstrapReminderTicks == 1 { logPendingBootstrap() }
@@ -47,6 +51,25 @@ final class Housekeeper {
         case .dead: fatal(DiskWatch.fatalReason(after: timing.diskStop))
         }
         node.board.isDiskStalled = diskWatch.isStalled
+    }
+
+    private func watchMemory(at ticks: Int) {
+        var watch = node.memoryWatch.withLockedValue { $0 }
+        watch.count(
+            milliseconds: node.configuration.timing.tick,
+            isSlowed: node.wasSlowed.exchange(false, ordering: .relaxed)
+        )
+        // A container can be resized.
+        if ticks % Limits.hostMemoryTicks == 0 { watch.hostBytes = HostMemory().bytes }
+        if ticks % Limits.memoryCheckTicks == 1 {
+            watch.check(
+                limit: reactor.limits.memoryBytesMax,
+                data: node.board.memoryBytes,
+                node.logger
+            )
+            node.unusedBytes.store(allocator_unused_bytes(), ordering: .relaxed)
+        }
+        node.memoryWatch.withLockedValue { $0 = watch }
     }
 
     private func watchSpace() {

@@ -30,7 +30,7 @@ final class LocalGroup {
     var isDropping = false
     /// The group's part in `NodeContext.memoryUse`.
     var countedBytes = 0
-    /// Its part in `NodeContext.snapshotBacklog`.
+    /// Its part in `NodeContext.backlog`.
     var countedBacklog = 0
     /// Its parts in `NodeContext.applicationMemory`.
     var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)

@@ -2,8 +2,7 @@
 // and reads its file in chunks.
 //
 // The request is treated as a read, so only a leader with a quorum answers, after applying all
-// acknowledged entries. The reply waits until a snapshot of those entries is durable. Backups do
-// not pin snapshots: if the file is replaced during the copy, the client starts again.
+// acknowledged entries. The reply waits until a snapshot of those entries is durable.
 
 import HoldfastWire
 import LogStore
@@ -86,7 +85,7 @@ extension Reactor {
         }
     }
 
-    private static func reply(for result: Result<SnapshotThread.Chunk?, LogStoreError>) -> RESPValue
+    private static func reply(for result: Result<BackupReaders.Chunk?, LogStoreError>) -> RESPValue
     {
         switch result {
         case .success(let chunk?):

@@ -97,6 +97,8 @@ extension Reactor {
         status.marks = group.replica.machine.keyspace.sessionKeys.markCount
         status.sessions = gauges.sessions + status.sessionKeys
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
+        status.memoryParts = group.replica.machine.memoryParts
+        status.trimmedCount = group.replica.trimmedCount
         status.logUse = group.replica.logUse
         status.events = group.replica.machine.eventCounts
         status.settledAt = raft.settledAt

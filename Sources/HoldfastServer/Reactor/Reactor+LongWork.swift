@@ -37,8 +37,8 @@ extension Reactor {
     func readLater(_ request: GroupRequest, in group: LocalGroup, now: MachineTime) {
         let allowedAt = group.replica.applied
         readLater(for: request.target) { [unowned self] in
-            // The replica may have been dropped meanwhile.
-            guard group.replica.applied >= allowedAt else {
+            // The replica may have been dropped meanwhile, or may be loading a snapshot.
+            guard group.replica.applied >= allowedAt, group.replica.hasState else {
                 submit(request)
                 return nil
             }

@@ -19,9 +19,30 @@ extension Reactor {
             usedByOthers: node.memoryUse.load(ordering: .relaxed) - group.countedBytes,
             isReachedElsewhere: group.hasFullVoter
         )
-        limit.snapshotBacklog = node.snapshotBacklog.load(ordering: .relaxed)
-        limit.groupCount = groups.count
+        limit.logRoom = logRoom
         return limit
+    }
+
+    private var logRoom: LogRoom { logBudget.room(backlog: node.backlog.load(ordering: .relaxed)) }
+
+    /// Follows the progress of the snapshots, and defragments. Called each tick.
+    func tickMemory() {
+        let data = node.memoryUse.load(ordering: .relaxed)
+        let unused = node.unusedBytes.load(ordering: .relaxed)
+        let fragments = Defragmenter.excess(unused: unused, data: data)
+        logBudget.update(
+            limit: limits.memoryBytesMax,
+            data: data + fragments,
+            backlog: node.backlog.load(ordering: .relaxed),
+            unwritten: node.snapshots.unwrittenBytes
+        )
+        if index == 0 { node.snapshots.isHurried.store(logRoom.isTight, ordering: .relaxed) }
+        if groups.contains(where: { $0?.replica.inspect { $0.isSlowed } == true }) {
+            node.wasSlowed.store(true, ordering: .relaxed)
+        }
+        if fragments > 0 {
+            defragmenter.tick(groups, room: logRoom)
+        }
     }
 
     /// Tells a group what remains of each application's limit on its fullest member.
@@ -29,13 +50,13 @@ extension Reactor {
         guard !view.quotas.isEmpty else { return }
         group.replica.quotas = node.applicationMemory.withLockedValue { used in
             view.quotas.map { quota in
-                var (rest, id) = (quota, quota.scope.id.index)
+                var (share, id) = (quota, quota.scope.id.index)
                 var outside = used[id] - group.countedByApplication[id]
                 for stored in group.storedByMembers.values where id < stored.count {
                     outside = max(outside, stored[id])
                 }
-                rest.bytes = max(0, quota.bytes - outside)
-                return rest
+                share.usedByOthers = outside
+                return share
             }
         }
     }
@@ -72,7 +93,7 @@ extension Reactor {
     /// Counts the memory of the applications that have a limit.
     func countQuotas(of group: LocalGroup) {
         if view.quotas.isEmpty { group.replica.quotas = [] }
-        for quota in view.quotas {
+        for quota in view.quotas where group.replica.hasState {
             let id = quota.scope.id.index
             let bytes =
                 isStale(group)
@@ -86,13 +107,13 @@ extension Reactor {
 
     func countMemory(of group: LocalGroup) {
         if !view.quotas.isEmpty { countQuotas(of: group) }
-        let (bytes, backlog) = group.replica.inspect { ($0.memoryUse, $0.snapshotBacklog) }
+        let (bytes, backlog) = group.replica.inspect { $0.memoryUse }
         if bytes != group.countedBytes {
             node.memoryUse.add(bytes - group.countedBytes, ordering: .relaxed)
             group.countedBytes = bytes
         }
         if backlog != group.countedBacklog {
-            node.snapshotBacklog.add(backlog - group.countedBacklog, ordering: .relaxed)
+            node.backlog.add(backlog - group.countedBacklog, ordering: .relaxed)
             group.countedBacklog = backlog
         }
     }

@@ -2,20 +2,19 @@
 // back to the replicas on the reactor's event loop.
 
 import ClusterConfig
+import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
+import StateMachine
 
 extension Reactor {
     /// Lets the group with the node's largest log take a snapshot, if one is needed and the group
     /// is this reactor's.
     func enforceLogBudget() {
         let uses = node.board.snapshot().map(\.logUse)
-        let floor = LogUse.floor(
-            snapshotBytes: node.configuration.snapshot.bytes,
-            memoryBytesMax: limits.memoryBytesMax
-        )
-        guard let largest = LogUse.largestOverBudget(uses, floor: floor) else { return }
+        let floor = node.configuration.snapshot.bytes
+        guard let largest = logBudget.largestOverBudget(uses, floor: floor) else { return }
         groups[largest]?.replica.shrinkLog()
     }
 
@@ -28,8 +27,25 @@ extension Reactor {
             node.snapshots.read(fetch, of: group.id, for: self)
         }
         for chunk in group.effects.chunks {
-            node.snapshots.store(chunk, of: group.id, for: self)
+            node.snapshots.store(chunk, of: group.id, replacing: group.countedBytes, for: self)
         }
+    }
+
+    /// Frees a group's state for a received snapshot. Returns `false` if the group still needs it.
+    /// Blocks until the loop's turn has ended, so call it on another thread.
+    func freeState(of id: GroupID, for mark: SnapshotMark) -> Bool {
+        // In a box, so that the loop does not hold the last reference.
+        let old = NIOLockedValueBox<StateMachine?>(nil)
+        // This fails only if the loop has ended.
+        try? loop.submit {
+            let group = self.localGroup(id)
+            guard !group.isDropping, !self.isStopped else { return }
+            // An answer to a read looks at the state only when it is written.
+            while self.answerNext(of: group, at: self.clock.time) {}
+            old.withLockedValue { $0 = group.replica.releaseState(for: mark, into: &group.effects) }
+            self.markDirty(group)
+        }.wait()
+        return old.withLockedValue { $0.take() != nil }
     }
 
     /// Notes that the group has a new snapshot. May be called on any thread.

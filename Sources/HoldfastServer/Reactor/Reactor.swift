@@ -70,6 +70,8 @@ final class Reactor: @unchecked Sendable {
     var areScriptsDue = false
     var scriptBrake = ScriptBrake()
     var messages = DeliveryQueue()
+    var logBudget = LogBudget()
+    var defragmenter = Defragmenter()
     var longReads = LongReads()
     let topicChanges = TopicChanges()
     /// Whether the clients of all reactors hold more than half of their limit (`ClientMemory`).
@@ -188,6 +190,7 @@ final class Reactor: @unchecked Sendable {
             markDirty(group)
         }
         peers.tick()
+        tickMemory()
         checkClientMemory()
         view.clients.tick()
         continueLongReads()

@@ -120,7 +120,10 @@ final class ScriptRunner {
     }
 
     private func evaluate(_ run: Run) -> Evaluation {
-        let sum = run.program.scripts[0].script.sum
+        let key = ScriptBrake.Key(
+            sum: run.program.scripts[0].script.sum,
+            database: run.program.database
+        )
         do {
             // Without keys, any client can send what another node would.
             for (_, script) in run.program.scripts {
@@ -129,7 +132,7 @@ final class ScriptRunner {
         } catch {
             return Evaluation(refusal: error)
         }
-        guard !reactor.scriptBrake.refuses(sum, at: MonotonicClock.now()) else {
+        guard !reactor.scriptBrake.refuses(key, at: MonotonicClock.now()) else {
             return Evaluation(
                 refusal: .notDone(
                     "ERR the script has just met a limit of time, memory or size "
@@ -145,7 +148,7 @@ final class ScriptRunner {
         ) {
             run.envelope != nil && (run.mustBeLogged || !$0.calls.isEmpty)
         }
-        reactor.scriptBrake.record(sum, isStopped: evaluation.isStopped, at: MonotonicClock.now())
+        reactor.scriptBrake.record(key, isStopped: evaluation.isStopped, at: MonotonicClock.now())
         return evaluation
     }
 

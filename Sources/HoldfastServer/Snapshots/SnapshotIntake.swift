@@ -2,7 +2,8 @@
 // only on the snapshot thread.
 //
 // Chunks arrive in order and go to a file. After the last one, the whole file is checked, loaded as
-// a state machine, and made durable. Only then is the group's reactor notified.
+// a state machine, and made durable. Only then is the group's reactor notified. A large old state
+// is freed between the check and the load, so that the node never holds its data twice.
 //
 // After a failure the group is sent `snapshotDamaged`, which requests the snapshot again even if
 // its bytes were intact:
@@ -12,6 +13,7 @@
 //     full disk, I/O error, missing key                  request it again after a pause
 //     the directory cannot be synced                     the node exits
 //     the snapshot needs a newer release than this one   the node exits
+//     any, after the old state was freed                 the node exits; its own files are intact
 
 import Bytes
 import LogStore
@@ -84,15 +86,26 @@ struct SnapshotIntake {
     mutating func finish(
         _ last: ReceivedChunk,
         of group: GroupID,
+        freesOldState: Bool,
         for reactor: Reactor
     ) {
         guard let receiver = transfers[group]?.receiver else { return }
         let machine: StateMachine
+        var hasFreed = false
         do throws(LogStoreError) {
+            if freesOldState {
+                try receiver.verify { _ in }
+                try receiver.sync()
+                hasFreed = reactor.freeState(of: group, for: last.mark)
+            }
             machine = try StateMachine.load(from: receiver.verify, invalid: receiver.invalid)
             try receiver.commit(level: machine.level)
         } catch {
-            return abandon(last, error, group, reactor)
+            abandon(last, error, group, reactor)
+            if hasFreed {
+                fatal(.disk("cannot load the leader's snapshot: \(error). Start the node again"))
+            }
+            return
         }
         transfers[group] = nil
         logger.notice(

@@ -22,6 +22,7 @@ import NodeData
 import RaftCore
 import Replica
 import StateMachine
+import Synchronization
 
 /// Confinement: mutable state outside the lock is accessed only on the pool's single thread.
 final class SnapshotThread: @unchecked Sendable {
@@ -36,11 +37,15 @@ final class SnapshotThread: @unchecked Sendable {
         var group: GroupID
         var capture: SnapshotCapture
         var reactor: Reactor
+        /// About the size of its sections.
+        var bytes: Int
     }
 
     private struct State {
         var jobs: [@Sendable () -> Void] = []
         var writes: [WriteJob] = []
+        /// What remains of the active write.
+        var activeBytes = 0
         /// Whether `work` is running or scheduled.
         var isRunning = false
         var isClosed = false
@@ -53,6 +58,9 @@ final class SnapshotThread: @unchecked Sendable {
     private let pool: NIOThreadPool
     private let state = NIOLockedValueBox(State())
 
+    /// Whether memory is too short for the pauses between writes.
+    let isHurried = Atomic(false)
+
     private var activeWrite: ActiveWrite?
     private var resealing: SnapshotResealing?
     /// Limits how many snapshots are sent at once.
@@ -62,6 +70,7 @@ final class SnapshotThread: @unchecked Sendable {
     )
     /// The open files of the snapshots that are being sent to each group's followers.
     private var streams: [GroupID: SnapshotStreams] = [:]
+    private var backups = BackupReaders()
     private var intake: SnapshotIntake
     /// Whether the next `sweep` must look for files to reseal and report the keys in use again.
     private var mayNeedResealing = true
@@ -92,7 +101,18 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Stores the snapshot of a group's replica; reports `snapshotStored` or `snapshotAbandoned`.
     func store(_ capture: SnapshotCapture, of group: GroupID, for reactor: Reactor) {
-        enqueue { $0.writes.append(WriteJob(group: group, capture: capture, reactor: reactor)) }
+        let job = WriteJob(
+            group: group,
+            capture: capture,
+            reactor: reactor,
+            bytes: capture.machine.snapshotBytes
+        )
+        enqueue { $0.writes.append(job) }
+    }
+
+    /// About what the unfinished snapshots have yet to write; 0 only if there is none.
+    var unwrittenBytes: Int {
+        state.withLockedValue { $0.writes.reduce($0.activeBytes) { $0 + $1.bytes } }
     }
 
     /// Reads a chunk for a follower and reports `fetched`. Reports nothing if too many snapshots
@@ -101,24 +121,19 @@ final class SnapshotThread: @unchecked Sendable {
         perform { self.readForFollower(fetch, group, reactor) }
     }
 
-    /// A chunk of a snapshot's file, for a backup.
-    struct Chunk: Sendable {
-        /// The size of the file in bytes.
-        var total: UInt64
-        /// Distinguishes the file from others with the same name.
-        var tag: UInt32
-        var bytes: ArraySlice<UInt8>
-    }
-
     /// Reads a chunk for a backup. The result is `nil` if the file is gone or was replaced, or if
     /// it ends before the chunk. Calls `completion` on the thread.
     func read(
         _ request: BackupChunkRequest,
-        _ completion: @escaping @Sendable (Result<Chunk?, LogStoreError>) -> Void
+        _ completion: @escaping @Sendable (Result<BackupReaders.Chunk?, LogStoreError>) -> Void
     ) {
         perform {
             do throws(LogStoreError) {
-                completion(.success(try self.readChunk(request)))
+                completion(
+                    .success(
+                        try self.backups.read(request, from: self.files, at: MonotonicClock.now())
+                    )
+                )
             } catch {
                 self.logger.error(
                     "cannot read a snapshot for a backup",
@@ -127,18 +142,6 @@ final class SnapshotThread: @unchecked Sendable {
                 completion(.failure(error))
             }
         }
-    }
-
-    private func readChunk(_ request: BackupChunkRequest) throws(LogStoreError) -> Chunk? {
-        guard let reader = try files.reader(of: request.group, at: request.position),
-            request.tag.map({ $0 == reader.tag }) ?? true,
-            case .bytes(let bytes, _) = try reader.read(
-                at: request.offset,
-                bytesMax: Limits.backupChunkBytes
-            )
-        else { return nil }
-        if request.offset == 0 { try reader.checkEnd() }
-        return Chunk(total: reader.byteCount, tag: reader.tag, bytes: bytes)
     }
 
     /// Reads a whole snapshot to check whether a backup can use it. Calls `completion` on any
@@ -199,8 +202,15 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Stores a chunk of a leader's snapshot; after the last one, reports `snapshotReceived` or
     /// `snapshotDamaged`.
-    func store(_ chunk: ReceivedChunk, of group: GroupID, for reactor: Reactor) {
-        perform { self.storeReceived(chunk, group, reactor) }
+    func store(
+        _ chunk: ReceivedChunk,
+        of group: GroupID,
+        replacing bytes: Int,
+        for reactor: Reactor
+    ) {
+        perform {
+            self.storeReceived(chunk, group, isLarge: bytes > Limits.keptStateBytesMax, reactor)
+        }
     }
 
     private func enqueue(_ change: (inout State) -> Void) {
@@ -224,6 +234,7 @@ final class SnapshotThread: @unchecked Sendable {
             self.activeWrite = nil
             self.resealing = nil
             self.streams = [:]
+            self.backups = BackupReaders()
             self.intake.removeAll()
         }
         try await pool.shutdownGracefully()
@@ -238,6 +249,7 @@ final class SnapshotThread: @unchecked Sendable {
                 state -> ([@Sendable () -> Void], WriteJob?) in
                 defer { state.jobs = [] }
                 let next = isWriting || state.writes.isEmpty ? nil : state.writes.removeFirst()
+                state.activeBytes = next?.bytes ?? activeWrite?.job.bytes ?? 0
                 let isBusy = isWriting || isResealing
                 let hasWork = !state.jobs.isEmpty || next != nil || isBusy
                 if !hasWork || state.isClosed { state.isRunning = false }
@@ -278,7 +290,11 @@ final class SnapshotThread: @unchecked Sendable {
         guard space.level != .exhausted else { return abandon(current.job, Self.diskFull) }
         do {
             if let section = current.encoder.next() {
-                try current.writer.append(section[...])
+                try current.writer.append(
+                    section[...],
+                    isHurried: isHurried.load(ordering: .relaxed)
+                )
+                current.job.bytes = max(1, current.job.bytes - section.count)
                 activeWrite = current
                 return
             }
@@ -333,6 +349,7 @@ final class SnapshotThread: @unchecked Sendable {
         perform {
             self.closeStalledStreams(at: MonotonicClock.now())
             self.abandonStalledReceives(at: MonotonicClock.now())
+            self.backups.closeStalled(at: MonotonicClock.now())
             // Files that failed may succeed by now.
             self.failedFiles = []
             if self.mayNeedResealing, self.resealing == nil { self.resealNext() }
@@ -470,16 +487,32 @@ final class SnapshotThread: @unchecked Sendable {
 
     // MARK: Receiving
 
-    private func storeReceived(_ chunk: ReceivedChunk, _ group: GroupID, _ reactor: Reactor) {
+    private func storeReceived(
+        _ chunk: ReceivedChunk,
+        _ group: GroupID,
+        isLarge: Bool,
+        _ reactor: Reactor
+    ) {
         let previousKeys = intake.keys
         let isComplete = intake.store(chunk, of: group, for: reactor)
         // The snapshot's key must remain available until the whole file has been read.
         if intake.keys != previousKeys { publishKeysInUse() }
         guard isComplete else { return }
-        intake.finish(chunk, of: group, for: reactor)
+        // An own snapshot of the old state would keep it in memory.
+        if isLarge, dropWrites(of: group) { reactor.snapshotAbandoned(of: group) }
+        intake.finish(chunk, of: group, freesOldState: isLarge, for: reactor)
         // The sender may use other keys, or none.
         mayNeedResealing = true
         publishKeysInUse()
+    }
+
+    /// Returns whether the group had an unfinished snapshot.
+    private func dropWrites(of group: GroupID) -> Bool {
+        if activeWrite?.job.group == group { return activeWrite.take() != nil }
+        return state.withLockedValue { state in
+            defer { state.writes.removeAll { $0.group == group } }
+            return state.writes.contains { $0.group == group }
+        }
     }
 
     private func abandonStalledReceives(at now: Instant) {

@@ -26,6 +26,7 @@ import Glibc
 import Keyspace
 import LogStore
 import Logging
+import NIOConcurrencyHelpers
 import NodeBasics
 import NodeData
 import PeerWire
@@ -153,6 +154,11 @@ struct NodeRecovery {
         _ lostGroups: LostGroups,
         _ logger: Logger
     ) throws(LogStoreError) -> DirectoryContents {
+        let memory = NIOLockedValueBox(MemoryWatch())
+        let progress: @Sendable (String) -> Void = { [manager, configuration] step in
+            manager.starting(step)
+            memory.withLockedValue { $0.check(limit: configuration.limits.memoryBytesMax, logger) }
+        }
         manager.starting("reading the log")
         let store = try LogStore.open(
             directory: directory,
@@ -170,11 +176,11 @@ struct NodeRecovery {
                 lostGroups: lostGroups,
                 progress: { rows, total in
                     logger.info("recovering", metadata: ["rows": "\(rows)", "of": "\(total)"])
-                    manager.starting("reading the log")
+                    progress("reading the log")
                 },
-                load: { [manager] (reader) throws(LogStoreError) in
+                load: { (reader) throws(LogStoreError) in
                     let machine = try StateMachine.load(reader) {
-                        manager.starting("reading the snapshots")
+                        progress("reading the snapshots")
                     }
                     machines.withLock { $0[reader.group] = machine }
                 }
@@ -516,6 +522,7 @@ struct NodeRecovery {
             parkingTicks: configuration.timing.parkingTicks,
             pendingTicks: configuration.timing.commitTicks
         )
+        tuning.groupCount = configuration.groupCount
         tuning.snapshotEntries = configuration.snapshot.entries
         tuning.snapshotBytes = configuration.snapshot.bytes
         // A turn may have used its own steps before such a command starts, and a write takes

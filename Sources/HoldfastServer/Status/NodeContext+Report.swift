@@ -89,6 +89,7 @@ extension NodeContext {
             report.clients.evicted = $0.evictedCount
         }
         report.memoryBytesMax = limits.memoryBytesMax
+        report.memoryWarnings = memoryWatch.withLockedValue(\.warnings)
         report.diskFreeBytes = space.free
         report.disk = counts.isDiskStalled ? .stalled : space.level.condition
     }

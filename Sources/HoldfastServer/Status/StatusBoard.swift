@@ -42,6 +42,9 @@ struct GroupStatus: Sendable {
     var memoryBytes = 0
     /// The part of `memoryBytes` that is the content of records.
     var datasetBytes = 0
+    /// See `StateMachine.memoryParts`.
+    var memoryParts = StateMachine.memoryPartNames.map { _ in 0 }
+    var trimmedCount = 0
     var logUse = LogUse()
     /// The counts of `eventKinds` since the group was created; the same on every node.
     var events = [UInt64](repeating: 0, count: eventKinds.count)
@@ -165,6 +168,15 @@ final class StatusBoard: Sendable {
 
     /// Bytes that the sessions and values of all groups use.
     var memoryBytes: Int { groups.withLockedValue { $0.reduce(0) { $0 + $1.memoryBytes } } }
+
+    var memoryParts: [(name: String, bytes: Int)] {
+        let groups = snapshot()
+        return StateMachine.memoryPartNames.enumerated().map { index, name in
+            (name, groups.reduce(0) { $0 + $1.memoryParts[index] })
+        }
+    }
+
+    var trimmedCount: Int { snapshot().reduce(0) { $0 + $1.trimmedCount } }
 
     /// Returns a copy of each group's status, by group number.
     func snapshot() -> [GroupStatus] { groups.withLockedValue { $0 } }

@@ -18,6 +18,14 @@ enum InternalCommands {
             price: .store(),
             write: load
         ),
+        .init(
+            "SCRIPT.OF key text owner",
+            "Does the same, and counts the script for the application with this one-byte number.",
+            [.grows],
+            level: .wholeShares,
+            price: .store() + Tariff { _, _ in Price(steps: 2 * Steps.record) },
+            write: load
+        ),
     ]
 
     static func watch(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
@@ -30,14 +38,47 @@ enum InternalCommands {
     static func load(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let entry = keyspace.entry(call.key(1))
         guard entry.record == nil else { return .bulk(call[1]) }
-        guard keyspace.databases[Int(call.database)].index.count < KeyspaceLimits.loadedScripts
-        else {
+        let own = call.scriptOwner.map { keyspace.loadedScripts(of: $0) }
+        let count = own?.count ?? keyspace.databases[Int(call.database)].index.count
+        guard count < KeyspaceLimits.loadedScripts else {
             throw ErrorReply(
                 "ERR \(KeyspaceLimits.loadedScripts) scripts are loaded; pass what varies as "
                     + "arguments, and send SCRIPT FLUSH"
             )
         }
         keyspace.store(call[2], in: entry, .clear)
+        if let own, let owner = call.scriptOwner {
+            var tally = ByteWriter(capacity: 8)
+            tally.writeCount(own.count + 1)
+            tally.writeCount(own.bytes + Forecast.memory(of: entry.key) + call[2].count)
+            keyspace.store(tally.bytes[...], in: keyspace.entry(.scriptTally(of: owner)), .clear)
+        }
         return .bulk(call[1])
+    }
+}
+
+extension Call {
+    /// The number of the application that loads a script.
+    package var scriptOwner: UInt8? {
+        database == Database.scripts && command.name == "script.of" ? self[3].first : nil
+    }
+}
+
+extension DatabaseKey {
+    /// Lies among the scripts, so that SCRIPT FLUSH removes it. No sum has a capital letter.
+    fileprivate static func scriptTally(of owner: UInt8) -> DatabaseKey {
+        DatabaseKey([UInt8(ascii: "T"), owner], in: Database.scripts)
+    }
+}
+
+extension Keyspace {
+    /// Returns the scripts that an application was the first to load, and their memory.
+    package func loadedScripts(of owner: UInt8) -> (count: Int, bytes: Int) {
+        guard databases[Int(Database.scripts)].index.count > 0,
+            let tally = value(of: find(.scriptTally(of: owner)))
+        else { return (0, 0) }
+        var reader = ByteReader(tally)
+        let limit = KeyspaceLimits.loadedScripts * KeyspaceLimits.callBytes
+        return (try? (reader.readCount(limit: limit), reader.readCount(limit: limit))) ?? (0, 0)
     }
 }

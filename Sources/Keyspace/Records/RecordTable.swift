@@ -57,6 +57,7 @@ package struct RecordTable: Sendable {
     package var steps = 0
     /// The total length of all payloads.
     package private(set) var payloadBytes = 0
+    package var pinned = PinnedRecords()
 
     package init() {}
 
@@ -97,6 +98,7 @@ package struct RecordTable: Sendable {
             appendSlot(payload)
             wheel.addSlot()
         }
+        pinned.note(id, bytes: 0)
         if let deadline { wheel.schedule(id, at: deadline) }
         digestSums[block(of: id)] &+= hashChanged(id)
         payloadBytes += payload.count
@@ -108,6 +110,7 @@ package struct RecordTable: Sendable {
         precondition(!payload.isEmpty)
         let old = contribution(of: id)
         forgetHash(of: id)
+        pin(id)
         payloadBytes += payload.count - payloads[Int(id)].count
         payloads[Int(id)] = payload
         setTimer(id, deadline)
@@ -129,6 +132,7 @@ package struct RecordTable: Sendable {
         deadline: MachineTime?
     ) {
         let old = contribution(of: id)
+        pin(id)
         payloads[Int(id)].setWord(word, at: offset)
         setTimer(id, deadline)
         digestSums[block(of: id)] &+= hashChanged(id) &- old
@@ -138,11 +142,34 @@ package struct RecordTable: Sendable {
     package mutating func remove(_ id: RecordID) {
         digestSums[block(of: id)] &-= contribution(of: id)
         forgetHash(of: id)
+        pin(id)
         steps &+= Steps.record
         payloadBytes -= payloads[Int(id)].count
         payloads[Int(id)] = []
         wheel.cancel(id)
         free.append(id)
+    }
+
+    /// Copies the chosen payloads to new memory, which changes no state. Returns their size.
+    package mutating func relocate(
+        _ range: Range<Int>,
+        where isChosen: (UnsafeRawBufferPointer) -> Bool
+    ) -> Int {
+        var bytes = 0
+        for index in range.clamped(to: 0..<slots) {
+            let old = payloads[index]
+            guard !old.isEmpty, old.withUnsafeBytes(isChosen) else { continue }
+            pin(RecordID(index))
+            payloads[index] = old.withUnsafeBufferPointer(Array.init)
+            bytes += old.count
+        }
+        return bytes
+    }
+
+    @inline(__always)
+    private mutating func pin(_ id: RecordID) {
+        let bytes = payloads[Int(id)].count + KeyspaceLimits.recordOverheadBytes
+        pinned.note(id, bytes: bytes)
     }
 
     /// See `DeferringArray.settle`.

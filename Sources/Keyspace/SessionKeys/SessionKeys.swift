@@ -169,12 +169,26 @@ package struct SessionKeys: Sendable {
         }
     }
 
-    /// Removes some of the oldest marks of the rule that has most, while all take more than so many
-    /// bytes. So one application cannot displace the few marks of another.
-    package mutating func evictMarks(beyond bytes: Int, at time: MachineTime) {
-        let largest = rules.indices.max { rules[$0].marks.count < rules[$1].marks.count }
-        guard let largest, memoryBytes > bytes else { return }
-        let excess = (memoryBytes - bytes - 1) / MarkQueue.markBytes + 1
+    /// The memory of the marks in some databases.
+    package func memoryBytes(in isChosen: (UInt8) -> Bool) -> Int {
+        rules.indices.reduce(0) {
+            $0 + (isChosen(rules[$1].rule.database) ? rules[$1].marks.count : 0)
+        }
+            * MarkQueue.markBytes
+    }
+
+    /// Removes some of the oldest marks of the rule that has most, while all in these databases
+    /// take more than so many bytes. So one application cannot displace the few marks of another.
+    package mutating func evictMarks(
+        beyond bytes: Int,
+        in isChosen: (UInt8) -> Bool,
+        at time: MachineTime
+    ) {
+        let largest = rules.indices.filter { isChosen(rules[$0].rule.database) }
+            .max { rules[$0].marks.count < rules[$1].marks.count }
+        let used = memoryBytes(in: isChosen)
+        guard let largest, used > bytes else { return }
+        let excess = (used - bytes - 1) / MarkQueue.markBytes + 1
         for _ in 0..<min(excess, Self.marksPerStep, (rules[largest].marks.count + 1) / 2) {
             if rules[largest].end(ofMarkAt: 0) > time { evictedCount &+= 1 }
             rules[largest].marks.removeFirst()

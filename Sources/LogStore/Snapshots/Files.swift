@@ -18,6 +18,7 @@ final class UnfinishedFile {
     private(set) var byteCount: UInt64 = 0
     /// The number of bytes at the end that were not written to the disk yet.
     private var bufferedBytes = 0
+    var makesPauses = true
 
     init(in directory: String) throws(LogStoreError) {
         self.directory = directory
@@ -49,6 +50,7 @@ final class UnfinishedFile {
             throw .systemError("sync_file_range of \(path)")
         }
         bufferedBytes = 0
+        guard makesPauses else { return }
         let pause = max(
             Limits.snapshotPauseMin,
             min(ContinuousClock.now - startTime, Limits.snapshotPauseMax)
@@ -63,9 +65,13 @@ final class UnfinishedFile {
         return file
     }
 
+    func sync() throws(LogStoreError) {
+        guard fsync(descriptor) == 0 else { throw .systemError("fsync of \(path)") }
+    }
+
     /// Syncs the file and durably renames it to `name`, replacing any existing file.
     func commit(as name: String) throws(LogStoreError) {
-        guard fsync(descriptor) == 0 else { throw .systemError("fsync of \(path)") }
+        try sync()
         guard rename(path, directory + "/" + name) == 0 else {
             throw .systemError("rename of \(path)")
         }

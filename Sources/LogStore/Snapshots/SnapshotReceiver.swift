@@ -30,6 +30,8 @@ package final class SnapshotReceiver {
         self.files = files
         self.header = header
         file = try files.begin()
+        // The wait for the next chunk leaves the disk to commits.
+        file.makesPauses = false
     }
 
     package var mark: SnapshotMark { header.mark }
@@ -75,7 +77,7 @@ package final class SnapshotReceiver {
     package func verify(
         _ body: SectionConsumer
     ) throws(LogStoreError) {
-        precondition(state == .receiving)
+        precondition(state != .committed)
         let reader = try file.reader()
         do {
             try SnapshotScanner.scan(reader, expected: header, files.keys, body)
@@ -84,6 +86,9 @@ package final class SnapshotReceiver {
         }
         state = .verified
     }
+
+    /// Finds an error of the disk before `commit` would.
+    package func sync() throws(LogStoreError) { try file.sync() }
 
     /// Creates the error for valid sections that the caller cannot decode.
     package func invalid(_ error: DecodeError) -> LogStoreError {

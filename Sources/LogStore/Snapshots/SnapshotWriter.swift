@@ -31,9 +31,12 @@ package final class SnapshotWriter {
     package var mark: SnapshotMark { header.mark }
 
     /// Adds a section of at most `Limits.snapshotSectionBytesMax`. Readers get the same sections.
-    package func append(_ section: ArraySlice<UInt8>) throws(LogStoreError) {
+    /// Unless it `isHurried`, the writer pauses for commits.
+    package func append(_ section: ArraySlice<UInt8>, isHurried: Bool = false) throws(LogStoreError)
+    {
         precondition(!isFinished)
         precondition(section.count <= Limits.snapshotSectionBytesMax)
+        file.makesPauses = !isHurried
         let framed = SnapshotFormat.encode(section: section, seal, number: totals.sections)
         totals.add(framed[...], originalCount: section.count)
         try file.append(framed[...])

@@ -1,5 +1,81 @@
-// Limits the memory of all logs of a node. Each group's `SnapshotPolicy` sees only its own log, so
-// twelve logs could each grow to the threshold.
+// Limits the memory that a node needs besides its data, its backlog: the logs, which stay in memory
+// until snapshots replace them, and the old values that a snapshot pins while it is written.
+//
+// The backlog may take all spare memory, but up to half of that is held back when a snapshot
+// starts, and released as the snapshot is written. So writers that outrun the snapshots are slowed
+// evenly to the speed of the disk, instead of stopping until a snapshot ends.
+//
+//     room, in quarters of the spare memory   consequence
+//     below 1                                 snapshots make no pauses
+//     below 0                                 leaders let writes wait, except small ones
+//     below -1                                small writes wait too, and followers fall behind
+
+/// How much more the backlog may grow now.
+package struct LogRoom: Equatable, Sendable {
+    package var bytes: Int
+    var quarter: Int
+
+    package static var unlimited: LogRoom { LogRoom(bytes: .max, quarter: 0) }
+
+    package init(bytes: Int, quarter: Int) {
+        self.bytes = bytes
+        self.quarter = quarter
+    }
+
+    package var isTight: Bool { bytes < quarter }
+    package var isUsedUp: Bool { bytes <= 0 }
+    var isOverrun: Bool { bytes < -quarter }
+}
+
+package struct LogBudget: Sendable {
+    /// `nil` without a limit on memory.
+    private var spareBytes: Int?
+    private var heldBack = 0
+    private var unwritten = 0
+
+    /// For the program, its connections and its queues.
+    private static let overheadBytes = 128 * 1024 * 1024
+
+    package init() {}
+
+    /// The memory that the manual asks for.
+    package static func machineBytes(forLimit limit: Int) -> Int {
+        max(2 * limit, 512 * 1024 * 1024)
+    }
+
+    /// Takes the node's figures, each tick. `unwritten` is what its snapshots have yet to write.
+    package mutating func update(limit: Int, data: Int, backlog: Int, unwritten new: Int) {
+        guard limit > 0 else { return self = LogBudget() }
+        // The allocator rounds a size up by at most a quarter.
+        let spare =
+            (Self.machineBytes(forLimit: limit) - Self.overheadBytes) / 5 * 4 - min(data, limit)
+        if new == 0 {
+            heldBack = spare / 4
+        } else if new > unwritten {
+            heldBack = max(0, min(spare / 2, spare - backlog))
+        } else {
+            heldBack = Int(Double(heldBack) * (Double(new) / Double(unwritten)))
+        }
+        spareBytes = spare
+        unwritten = new
+    }
+
+    package func room(backlog: Int) -> LogRoom {
+        spareBytes.map { LogRoom(bytes: $0 - heldBack - backlog, quarter: $0 / 4) } ?? .unlimited
+    }
+
+    /// Returns the index of the group that should take a snapshot: if the logs together have a
+    /// quarter of the spare memory, or exceed both `floor` and their share of the states.
+    package func largestOverBudget(_ groups: [LogUse], floor: Int) -> Int? {
+        let all = groups.reduce(LogUse()) {
+            LogUse(log: $0.log + $1.log, state: $0.state + $1.state)
+        }
+        let isUrgent = all.log > (spareBytes ?? .max) / 4
+        guard isUrgent || all.log > floor && all.isWorthSnapshot else { return nil }
+        return groups.indices.filter { isUrgent || groups[$0].isWorthSnapshot }
+            .max { groups[$0].log < groups[$1].log }
+    }
+}
 
 /// The memory that a group uses for its log and for its state, in bytes.
 package struct LogUse: Equatable, Sendable {
@@ -11,21 +87,4 @@ package struct LogUse: Equatable, Sendable {
 
     /// A snapshot writes the whole state. A large state is not rewritten to free a small log.
     var isWorthSnapshot: Bool { log >= state / Limits.snapshotCostRatio }
-
-    /// The memory that the logs may always use. A `memoryBytesMax` of 0 means no limit.
-    package static func floor(snapshotBytes: Int, memoryBytesMax: Int) -> Int {
-        guard memoryBytesMax > 0 else { return snapshotBytes }
-        return min(snapshotBytes, max(Limits.logBytesMin, memoryBytesMax / Limits.logShareDivisor))
-    }
-
-    /// Returns the index of the group that should take a snapshot, because the logs together exceed
-    /// both `floor` and their share of the states.
-    package static func largestOverBudget(_ groups: [LogUse], floor: Int) -> Int? {
-        let all = groups.reduce(LogUse()) {
-            LogUse(log: $0.log + $1.log, state: $0.state + $1.state)
-        }
-        guard all.log > floor, all.isWorthSnapshot else { return nil }
-        return groups.indices.filter { groups[$0].isWorthSnapshot }
-            .max { groups[$0].log < groups[$1].log }
-    }
 }

@@ -87,15 +87,19 @@ extension Replica {
     /// Whether a request would wait for a leader.
     package var parksRequests: Bool { raft.isLeader ? raft.isTransferring : remoteLeader == nil }
 
-    package var hasParkedRequests: Bool { parkedRequests.count > 0 }
+    package var hasParkedRequests: Bool { parkedRequests.count > 0 || isSlowed }
 
-    /// Refuses the requests that wait for a leader, if their clients have given them up.
+    /// Refuses the requests that wait for a leader or a snapshot, if their clients have given up.
     package mutating func dropParked(
         into effects: inout ReplicaEffects,
         where isGivenUp: (RequestToken) -> Bool
     ) {
         for token in parkedRequests.take(where: { isGivenUp($0.token) }) {
             effects.answer(token, .noLeader)
+        }
+        guard isSlowed else { return }
+        for write in proposals.waiting.take(where: { isGivenUp($0.token) }) {
+            effects.answer(write.token, .refused(.recalled))
         }
     }
 
@@ -107,6 +111,7 @@ extension Replica {
 
     /// Parks or redirects the queued writes and touches, which this node can no longer propose.
     mutating func parkQueued(_ effects: inout ReplicaEffects) {
+        admission.longQuote = nil
         for (request, token) in proposals.takeQueued() {
             handle(request, token, arrivedAtTick: ticks, &effects)
         }

@@ -92,7 +92,14 @@ extension ClientState {
         switch command {
         case .transaction(let command): return try start(command)
         case .script(let command):
-            return .plan(try command.plan(in: scope, host.scriptSources, node.reader.secrets))
+            return .plan(
+                try command.plan(
+                    in: scope,
+                    owner: host.level(of: GroupID(0)).has(.wholeShares) ? application : nil,
+                    host.scriptSources,
+                    node.reader.secrets
+                )
+            )
         case .select(let number):
             guard 0..<Int64(Database.selectable) ~= number else {
                 throw ErrorReply("ERR DB index is out of range")

@@ -8,8 +8,8 @@
 // A write must not overtake an earlier one of its client and slot, which could then not be
 // repeated. So it is postponed if it would go to another place, or wait for a leader.
 //
-// A request that runs out of time is OVERLOADED if it waited behind other requests, and UNAVAILABLE
-// if it waited for a leader: the first word decides where an operator looks for the cause.
+// A request that runs out of time is UNAVAILABLE if its client has missed a leader meanwhile, and
+// otherwise OVERLOADED: the first word decides where an operator looks for the cause.
 
 import Bytes
 import Commands
@@ -87,7 +87,7 @@ extension Dispatcher {
             if mayWrite(step, of: request) { forward(step, of: request, to: leader) }
         case .redirect(let leader):
             guard let (host, port) = client?.endpoint(of: leader) else {
-                return retry(step, of: request)
+                return retry(step, of: request, hasMissedLeader: true)
             }
             fail(
                 step,
@@ -95,7 +95,12 @@ extension Dispatcher {
                 .moved,
                 .moved(slot: step.operation.slot, host: host, port: port)
             )
-        case .hold, .reactor: retry(step, of: request)
+        case .hold, .reactor:
+            retry(
+                step,
+                of: request,
+                hasMissedLeader: host.leaders.leader(ofSlot: step.operation.slot) == nil
+            )
         case .refuse(nil): fail(step, of: request, .removed, .removedNode)
         case .refuse(let leader?):
             let error = ErrorReply("UNAVAILABLE node \(leader.rawValue) leads the group")
@@ -165,7 +170,8 @@ extension Dispatcher {
             let step = openStep(target, of: request)
         else { return }
         switch result {
-        case .reply(.integer(0)) where step.operation.isPoll: retry(step, of: request)
+        case .reply(.integer(0)) where step.operation.isPoll:
+            retry(step, of: request, hasMissedLeader: true)
         case .reply(let reply):
             let result = StepResult(leaderReply: reply, to: step.operation)
             leaderAnswered(step, of: request, with: result)
@@ -173,9 +179,9 @@ extension Dispatcher {
             fail(step, of: request, .unknown, .unknown(ErrorReply.lostLeader))
         case .lost:
             step.ticket?.wasLost = true
-            retry(step, of: request)
-        case .notDone: retry(step, of: request)
-        case .busy: retry(step, of: request, isBusy: true)
+            retry(step, of: request, hasMissedLeader: true)
+        case .notDone: retry(step, of: request, hasMissedLeader: true)
+        case .busy: retry(step, of: request)
         }
     }
 
@@ -189,32 +195,34 @@ extension Dispatcher {
         }
         let isOverdue = node.isOverdue(since: step.tick)
         switch failure {
-        // If the first attempt is too late to follow a MOVED, it has spent its time in queues.
-        case .moved: retry(step, of: request, isBusy: isOverdue && !step.wasPostponed)
-        case .noLeader, .recalled: retry(step, of: request, isBusy: failure == .recalled)
+        // If an attempt is too late to follow a MOVED, it has spent its time in queues.
+        case .moved: retry(step, of: request, hasMissedLeader: !isOverdue)
+        case .noLeader, .recalled: retry(step, of: request, hasMissedLeader: failure == .noLeader)
         // This node was removed. The request waits until a balancer leaves it: clients retry after
         // a broken connection, but Django takes an error for a logout.
-        case .removed: retry(step, of: request)
+        case .removed: retry(step, of: request, hasMissedLeader: true)
         case .unknown where step.ticket != nil && !isOverdue:
             step.ticket?.wasLost = true
-            retry(step, of: request)
+            retry(step, of: request, hasMissedLeader: true)
         // The group has the level, but a new leader may not have applied it yet.
         case .oldLevel(let needed)
         where step.ticket != nil && !isOverdue
             && host.level(of: node.group(ofSlot: step.operation.slot)).has(needed):
-            retry(step, of: request)
+            retry(step, of: request, hasMissedLeader: true)
         case .unknown, .oldLevel, .unavailable, .refused: finish(step, of: request, with: result)
         }
     }
 
     // MARK: Repeats
 
-    /// Postpones a step, or fails it if it is overdue; `isBusy` selects the error.
-    func retry(_ step: RequestStep, of request: ClientRequest, isBusy: Bool = false) {
+    /// Postpones a step, or fails it if it is overdue.
+    func retry(_ step: RequestStep, of request: ClientRequest, hasMissedLeader: Bool = false) {
+        if hasMissedLeader { missedLeaderTick = node.ticks }
         guard !isCount(step) else { return fail(step, of: request, .unavailable, .countMoved) }
         // A write that has certainly not run starts afresh, so that its number does not stay open.
         if step.ticket?.wasLost == false { step.ticket = nil }
         guard !node.isOverdue(since: step.tick) else {
+            let isBusy = missedLeaderTick < step.tick
             let problem =
                 isBusy
                 ? "OVERLOADED too many requests wait for the leader"
@@ -230,7 +238,6 @@ extension Dispatcher {
         }
         step.place = .postponed
         step.wasPostponed = true
-        step.metBusyLeader = isBusy
         postponed.append(step)
     }
 
@@ -250,11 +257,12 @@ extension Dispatcher {
         }
         for (step, request) in steps {
             if mustWait {
-                retry(step, of: request, isBusy: step.metBusyLeader)
+                retry(step, of: request)
             } else if isOvertaken(step, of: request) {
-                let word = step.metBusyLeader ? "OVERLOADED" : "UNAVAILABLE"
+                let isBusy = missedLeaderTick < step.tick
+                let word = isBusy ? "OVERLOADED" : "UNAVAILABLE"
                 let error = ErrorReply.notDone("\(word) a later write was executed first")
-                fail(step, of: request, step.metBusyLeader ? .refused : .unavailable, error)
+                fail(step, of: request, isBusy ? .refused : .unavailable, error)
             } else {
                 submit(step, of: request)
             }

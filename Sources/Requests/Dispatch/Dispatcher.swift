@@ -70,6 +70,8 @@ package final class Dispatcher {
     var presence = Presence()
     /// The sequence number after the last write that was late.
     var lateUntil: UInt64 = 0
+    /// The last tick at which a step did not reach a leader.
+    var missedLeaderTick = Int.min
     var forwarder = ForwarderWatch()
     /// The steps that wait for another attempt. Until then no further write starts.
     var postponed: [RequestStep] = []
@@ -257,6 +259,7 @@ package final class Dispatcher {
         _ failure: StepResult.Failure,
         _ error: ErrorReply
     ) {
+        if failure == .noLeader { missedLeaderTick = node.ticks }
         if [.noLeader, .removed, .unavailable, .unknown].contains(failure), let outage = outageStart
         {
             if failure == .noLeader, !wasOpen(before: outage), !node.isOverdue(since: step.tick) {

@@ -83,6 +83,11 @@ package final class RequestPipeline {
         count < bounds.requestsMax && requestBytes < bounds.requestBytesMax
     }
 
+    /// Whether the client sends faster than its writes are committed.
+    package var hasWriteBacklog: Bool {
+        runningWrites > 0 && requestBytes >= Limits.bytesBehindWriteMax
+    }
+
     /// Whether a request may be waiting to start.
     package var hasWaiting: Bool { next < end }
 

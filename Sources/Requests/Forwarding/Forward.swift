@@ -11,9 +11,9 @@ import StateMachine
 /// A step on its way to another node.
 package struct Forward {
     /// The connection that carries it. A peer replies in order, and no read should wait for a disk,
-    /// and no login for a queue of scripts or for megabytes of values.
+    /// no login for scripts or for saves that are slowed down, and no save for megabytes of values.
     package struct Lane: Hashable, Sendable {
-        enum Kind { case reads, writes, scripts, largeWrites }
+        enum Kind { case reads, smallWrites, writes, scripts, largeWrites }
 
         package let peer: NodeID
         let kind: Kind
@@ -25,7 +25,9 @@ package struct Forward {
                 case .script: .scripts
                 case .write(.transaction(let transaction), _)
                 where transaction.mayReturnSeveralValues: .largeWrites
-                case .write(let command, _) where command.isLarge: .largeWrites
+                case .write(let command, _) where command.isSmall: .smallWrites
+                case .write(let command, _) where command.byteCount > Limits.largeWriteBytes:
+                    .largeWrites
                 default: action.isWrite ? .writes : .reads
                 }
         }

@@ -169,7 +169,10 @@ package final class GroupRequests {
     ) -> RequestToken {
         // The time already spent counts against the wait for a leader, up to that timeout.
         let waited = min(request.ticksWaited, node.parkingTicks)
-        let token = table.insert(request)
+        var token = table.insert(request)
+        token.client = UInt32(
+            truncatingIfNeeded: request.target.connection &* 67 &+ UInt64(request.target.reactor)
+        )
         if request.hasPassedBarrier {
             replica.submitAfterBarrier(input, token, waited: waited, into: &effects)
         } else if request.suitsFollower {
@@ -368,7 +371,7 @@ package final class GroupRequests {
                 .refused,
                 .notDone(
                     "OOM the memory of node \(fullNode) is full (limits.max-memory)",
-                    advice: ". End sessions, or raise the limit on every node"
+                    advice: ". INFO memory shows what fills it; raise the limit on every node"
                 )
             )
         case .levelTooLow(let needed): .oldLevel(needing: needed)

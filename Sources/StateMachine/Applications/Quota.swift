@@ -8,8 +8,12 @@ import Keyspace
 
 package struct Quota: Equatable, Sendable {
     package let scope: ApplicationScope
-    /// What the application may store in one group.
+    /// What the application may store.
     package var bytes: Int
+    /// The part of that which the node's other groups use. The log has only the `rest`.
+    package var usedByOthers = 0
+
+    package var rest: Quota { Quota(scope: scope, bytes: max(0, bytes - usedByOthers)) }
 
     /// Far above any machine's memory, and far from an overflow.
     package static let bytesMax = 1 << 50
@@ -50,8 +54,11 @@ extension StateMachine {
     /// Returns the quota against which a command counts.
     package func quota(of command: Command, among quotas: [Quota]) -> Quota? {
         guard level.has(.applications) else { return nil }
-        if let database = command.calls.first?.database {
-            return quotas.first { $0.scope.databases.contains(database) }
+        if let call = command.calls.first {
+            let owner = call.scriptOwner
+            return quotas.first {
+                $0.scope.databases.contains(call.database) || $0.scope.id.number == owner
+            }
         }
         let id: ApplicationID? =
             switch command.unwrapped {
@@ -65,12 +72,12 @@ extension StateMachine {
     }
 
     /// The bytes that still fit.
-    package func room(in quota: Quota) -> Int { max(0, quota.bytes - memoryBytes(of: quota.scope)) }
+    func room(in quota: Quota) -> Int { max(0, quota.bytes - memoryBytes(of: quota.scope)) }
 }
 
 extension ErrorReply {
     package static let quotaReached = notDone(
         "OOM this application's share of the memory is full",
-        advice: ". Delete some of its data, or raise its --max-memory"
+        advice: ". Raise its --max-memory, or shorten its timeouts"
     )
 }

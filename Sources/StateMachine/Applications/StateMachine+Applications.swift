@@ -46,7 +46,7 @@ extension StateMachine {
         where isSession(slot) && ApplicationID(ofRecord: records.payload(slot)) == step.id {
             if let record = recordIfLive(slot) { revoke(record, note, at: time) }
         }
-        return .integer(end == records.slots || sessionUsage[step.id].count == 0 ? 0 : end)
+        return .integer(end == records.slots || sessionUsage[step.id].sessions.count == 0 ? 0 : end)
     }
 
     /// Returns the application of a session or a tombstone.

@@ -15,22 +15,38 @@ package struct Stored: Equatable, Sendable {
     }
 }
 
-/// The sessions of each application, by its number. Their memory includes tombstones and devices.
+/// The sessions, tombstones and devices of each application, by its number.
 struct SessionUsage: Sendable {
-    private(set) var all = [Stored()]
+    struct Counts: Equatable, Sendable {
+        var sessions = Stored()
+        var tombstoneBytes = 0
+        var deviceBytes = 0
+    }
 
-    subscript(id: ApplicationID) -> Stored { id.index < all.count ? all[id.index] : Stored() }
+    private(set) var all = [Counts()]
+
+    subscript(id: ApplicationID) -> Counts { id.index < all.count ? all[id.index] : Counts() }
 
     /// Adds a record with `sign` 1, and takes it away with -1.
     @inline(__always)
     mutating func count(_ payload: [UInt8], sign: Int) {
         let index = ApplicationID(ofRecord: payload).index
-        let isSession = payload[0] == RecordKind.session.rawValue
-        let overhead =
-            KeyspaceLimits.recordOverheadBytes + (isSession ? Limits.subjectOverheadBytes : 0)
-        if index >= all.count { all += repeatElement(Stored(), count: index + 1 - all.count) }
-        all[index].bytes += sign * (payload.count + overhead)
-        if isSession { all[index].count += sign }
+        let bytes = sign * (payload.count + KeyspaceLimits.recordOverheadBytes)
+        if index >= all.count { all += repeatElement(Counts(), count: index + 1 - all.count) }
+        switch RecordKind(rawValue: payload[0]) {
+        case .session:
+            all[index].sessions.count += sign
+            all[index].sessions.bytes += bytes + sign * Limits.subjectOverheadBytes
+        case .tombstone: all[index].tombstoneBytes += bytes
+        default: all[index].deviceBytes += bytes
+        }
+    }
+}
+
+extension [UInt8] {
+    /// Writers reserve more than they need, and the limit on memory does not count that.
+    fileprivate var withoutSpareCapacity: [UInt8] {
+        capacity > count + count / 4 + 8 ? withUnsafeBufferPointer(Array.init) : self
     }
 }
 
@@ -51,13 +67,13 @@ extension ApplicationID {
 extension StateMachine {
     mutating func insertRecord(_ payload: [UInt8], deadline: MachineTime?) -> RecordID {
         sessionUsage.count(payload, sign: 1)
-        return records.insert(payload, deadline: deadline)
+        return records.insert(payload.withoutSpareCapacity, deadline: deadline)
     }
 
     mutating func replaceRecord(_ id: RecordID, with payload: [UInt8], deadline: MachineTime?) {
         sessionUsage.count(records.payload(id), sign: -1)
         sessionUsage.count(payload, sign: 1)
-        records.replace(id, with: payload, deadline: deadline)
+        records.replace(id, with: payload.withoutSpareCapacity, deadline: deadline)
     }
 
     mutating func removeRecord(_ id: RecordID) {
@@ -65,21 +81,38 @@ extension StateMachine {
         records.remove(id)
     }
 
-    /// The memory of an application's sessions and keys.
+    /// An application's sessions, with all of its memory that belongs to no database.
+    private func sessions(of id: ApplicationID) -> Stored {
+        let counts = sessionUsage[id]
+        var stored = counts.sessions
+        stored.bytes += counts.tombstoneBytes + counts.deviceBytes
+        guard level.has(.wholeShares) else { return stored }
+        stored.bytes +=
+            agents.bytesByApplication[id.index] + keyspace.loadedScripts(of: id.number).bytes
+        return stored
+    }
+
+    private func memoryBytes(ofDatabase number: UInt8) -> Int {
+        keyspace.memoryBytes(ofDatabase: number)
+            + (level.has(.wholeShares) ? keyspace.sessionKeys.memoryBytes { $0 == number } : 0)
+    }
+
+    /// The memory that counts toward an application's share.
     package func memoryBytes(of scope: ApplicationScope) -> Int {
-        var (bytes, rest) = (sessionUsage[scope.id].bytes, scope.databases.bits)
+        var (bytes, rest) = (sessions(of: scope.id).bytes, scope.databases.bits)
         while rest != 0 {
-            bytes += keyspace.memoryBytes(ofDatabase: UInt8(rest.trailingZeroBitCount))
+            bytes += memoryBytes(ofDatabase: UInt8(rest.trailingZeroBitCount))
             rest &= rest - 1
         }
         return bytes
     }
 
     package var usage: Usage {
-        Usage(
-            sessions: sessionUsage.all,
+        let count = max(sessionUsage.all.count, (applications.ids.last?.index ?? 0) + 1)
+        return Usage(
+            sessions: (0..<count).compactMap(ApplicationID.init).map(sessions(of:)),
             databases: keyspace.keyCounts.enumerated().map {
-                Stored(count: $1, bytes: keyspace.memoryBytes(ofDatabase: UInt8($0)))
+                Stored(count: $1, bytes: memoryBytes(ofDatabase: UInt8($0)))
             }
         )
     }

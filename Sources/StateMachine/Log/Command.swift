@@ -69,8 +69,7 @@ package enum Command: Equatable, Sendable {
     case visit([Visit])
     indirect case forget(ForgetSubject)
     indirect case sessionKeys(SessionKeyChange)
-    /// Frees the oldest marks of session keys, and the oldest events, beyond these sizes.
-    indirect case trim(markBytes: Int, eventBytes: Int)
+    indirect case trim(Trim)
     indirect case applications(ApplicationChange)
     indirect case endApplication(EndApplication)
 }
@@ -113,7 +112,8 @@ extension Command {
         case .firstUse, .handOver, .adopt, .changeSubject: .refreshTokens
         case .keepTogether: .redisCommands
         case .bind: .gatewayTokens
-        case .limited, .trim: .prices
+        case .limited: .prices
+        case .trim(let trim): trim.level
         case .sessionKeys: .sessionKeys
         case .visit: .places
         case .forget: .histories
@@ -180,6 +180,7 @@ enum CommandTag: UInt8 {
     case keepTogether = 70
     case trim = 71
     case applications = 72
+    case trim5 = 73
 }
 
 extension Command {
@@ -225,9 +226,7 @@ extension Command {
         case .sessionKeys(let change): writer.write(.sessionKeys, change.encode)
         case .applications(let change): writer.write(.applications, change.encode)
         case .endApplication(let step): writer.write(.endApplication, step.encode)
-        case .trim(let marks, let events):
-            writer.write(.trim) { $0.writeCount(marks) }
-            writer.writeCount(events)
+        case .trim(let trim): writer.write(trim.level == .fourth ? .trim : .trim5, trim.encode)
         case .oldCall(let call): call.encode(into: &writer)
         case .touch(let handles): writer.write(.touch, handles) { $0.write($1) }
         case .misuse(let misuses): writer.write(.misuse, misuses) { $1.encode(into: &$0) }
@@ -289,11 +288,8 @@ extension Command {
         case .ofApplication: self = try reader.readCommandOfApplication()
         case .applications: self = .applications(try .init(from: &reader))
         case .endApplication: self = .endApplication(try .init(from: &reader))
-        case .trim:
-            self = .trim(
-                markBytes: try reader.readCount(limit: .max),
-                eventBytes: try reader.readCount(limit: .max)
-            )
+        case .trim: self = .trim(try .init(from: &reader, at: .fourth))
+        case .trim5: self = .trim(try .init(from: &reader, at: .fifth))
         case .touch: self = .touch(try reader.readHandles())
         case .misuse:
             self = .misuse(

@@ -111,7 +111,12 @@ extension StateMachine {
             let payload = records.payload(record)
             let end = tombstoneDeadline(of: SessionView(payload: payload), endedAt: endedAt)
             guard end > time else { return nil }
-            return SessionLayout.tombstone(of: payload, .revoked(note, at: endedAt), at: endedAt)
+            return SessionLayout.tombstone(
+                of: payload,
+                .revoked(note, at: endedAt),
+                at: endedAt,
+                retention: storedRetention(of: SessionView(payload: payload))
+            )
         }
     }
 }

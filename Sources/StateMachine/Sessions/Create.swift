@@ -177,7 +177,7 @@ extension StateMachine {
             under: policy,
             at: time,
             sequence: nextSequence,
-            agent: retainAgent(create.agent)
+            agent: retainAgent(create.agent, for: create.application)
         )
         let record = insertRecord(view.payload, deadline: view.timer)
         sessions.insert(record, hash: handleHash)

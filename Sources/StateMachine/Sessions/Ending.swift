@@ -2,8 +2,8 @@
 //
 // A session's end is final. Its record becomes a tombstone under the same handle, and no command
 // turns a tombstone back into a session: every command on the handle finds the tombstone first.
-// After a revocation or rotation, the tombstone stays at least until the session's absolute
-// timeout, after which the id would be invalid anyway.
+// After a revocation or rotation, the tombstone stays until the session's absolute timeout, unless
+// memory is short (`Trim.swift`).
 
 import Bytes
 import Keyspace
@@ -47,7 +47,12 @@ extension StateMachine {
         }
         report(ending, of: view, at: endedAt)
         guard deadline > time else { return removeTombstone(record) }
-        let tombstone = SessionLayout.tombstone(of: payload, ending, at: endedAt)
+        let tombstone = SessionLayout.tombstone(
+            of: payload,
+            ending,
+            at: endedAt,
+            retention: storedRetention(of: view)
+        )
         replaceRecord(record, with: tombstone, deadline: deadline)
         switch ending {
         case .rotated, .handedOver: if level.has(.erasedSecrets) { scheduleErasure(in: record) }
@@ -71,6 +76,11 @@ extension StateMachine {
     func tombstoneDeadline(of session: SessionView, endedAt: MachineTime) -> MachineTime {
         let retention = max(Limits.tombstoneFloor, policy(of: session).tombstoneRetention)
         return max(session.expiresAt, endedAt.advanced(by: retention))
+    }
+
+    /// A tombstone does not name its policy, so it stores this setting.
+    func storedRetention(of session: SessionView) -> Milliseconds? {
+        level.has(.trimmedRecords) ? policy(of: session).tombstoneRetention : nil
     }
 
     private mutating func report(

@@ -182,6 +182,11 @@ package struct SnapshotEncoder: Sendable {
 }
 
 extension StateMachine {
+    /// About the size of a snapshot. A record also has a length, a deadline and a timer.
+    package var snapshotBytes: Int {
+        1 + records.payloadBytes + 11 * records.count + events.byteCount
+    }
+
     /// Returns the whole snapshot in one array, for tests and small groups.
     package func encodedSnapshot() -> [UInt8] {
         var encoder = SnapshotEncoder(self)

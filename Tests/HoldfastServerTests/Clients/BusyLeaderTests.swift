@@ -2,10 +2,13 @@
 // for a leader reports that there is none.
 
 import ClusterConfig
+import Commands
 import HoldfastWire
 import NIOCore
+import NIOEmbedded
 import RaftCore
 import Replica
+import Routing
 import StateMachine
 import Testing
 
@@ -47,6 +50,32 @@ struct BusyLeaderTests {
         bench.connection.dispatcher.forwarded(bench.target(1), .reply(.status("OK")))
         bench.connection.dispatcher.tick()
         #expect(try bench.written().hasPrefix(error))
+    }
+
+    @Test("a write that waits only for an earlier one does not blame the leader")
+    func behindEarlierWrite() throws {
+        let client = ClientConnection(bench.channel, .standalone, bench.reactor)
+        var bytes = ByteBuffer(string: "SET a 1\r\nSET a 2\r\n")
+        client.received(&bytes)
+        bench.reactor.serveConnections(until: .distantFuture)
+        let requests = try [0, 1].map { try #require(client.pipeline.running($0)) }
+        // The test node knows no leader, which it has noted for the second write.
+        client.dispatcher.missedLeaderTick = .min
+        client.dispatcher.forwarded(client.dispatcher.target(of: requests[0]), .busy)
+        bench.reactor.view.ticks += parking + 1
+        client.dispatcher.follow(
+            .forward(NodeID(5)),
+            for: client.dispatcher.target(of: requests[1])
+        )
+        #expect(String(buffer: try #require(requests[1].reply)).hasPrefix("-OVERLOADED"))
+    }
+
+    @Test("a connection takes no more than 4 MiB behind a running write")
+    func bulkLoad() {
+        let write =
+            "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$524288\r\n\(String(repeating: "v", count: 524_288))\r\n"
+        bench.receive(String(repeating: write, count: 10))
+        #expect(bench.connection.pipeline.count == 8)
     }
 
     @Test(

@@ -116,7 +116,7 @@ struct TicketTests {
 
     @Test(
         "only a transaction that may return much leaves the connection of the logins",
-        arguments: [("EXPIRE a 5", Forward.Lane.Kind.writes), ("MGET a a", .largeWrites)]
+        arguments: [("EXPIRE a 5", Forward.Lane.Kind.smallWrites), ("MGET a a", .largeWrites)]
     )
     func lanes(command: String, kind: Forward.Lane.Kind) {
         bench.receive("MULTI\r\nHSET a f 1\r\n\(command)\r\nEXEC\r\n")

@@ -21,10 +21,7 @@ struct MemoryTests {
         tuning.stepsPerTurnMax = 1_000_000
         tuning.stepsPerCommandMax = 4_000_000
         group = Group(tuning: tuning)
-        leader = group.elect()
-        let ids = group.ids
-        group.turn(leader) { replica, _ in for id in ids { replica.setLevel(.latest, of: id) } }
-        #expect(group.write(.raiseLevel(.latest), at: leader) == .ok)
+        leader = group.electAtLatestLevel()
     }
 
     private var used: Int { group[leader].machine.memoryBytes }
@@ -96,10 +93,10 @@ struct MemoryTests {
             (0..<300).map { .write(redis("SETRANGE", "\($0)", "99999", "x")) },
             at: leader
         )
-        #expect(group[leader].memoryUse < 10_000_000)
+        #expect(group[leader].memoryUse.data < 10_000_000)
         group.settle()
         #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
-        #expect(group[leader].memoryUse == used)
+        #expect(group[leader].memoryUse.data == used)
     }
 
     @Test("expensive writes are logged a few at a time, or refused", arguments: [false, true])
@@ -117,48 +114,6 @@ struct MemoryTests {
         expectEqualMachines(&group)
     }
 
-    @Test("writes slow down while snapshots hold much memory")
-    mutating func throttle() {
-        var limit = MemoryLimit(bytes: 1 << 28)
-        limit.snapshotBacklog = 1 << 27
-        group.turn(leader) { replica, _ in replica.memoryLimit = limit }
-        let tokens = group.submit((0..<30).map { .write(store("\($0)", Self.value)) }, at: leader)
-        for answered in [3, 6] {
-            group.settle()
-            #expect(group.answers.words(tokens).count { $0 == .applied } == answered)
-            group.tick(leader)
-        }
-        self.limit(to: 1 << 28)
-        group.settle()
-        #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
-    }
-
-    @Test("a large write is refused only at a very large backlog, in MiB", arguments: [95, 96])
-    mutating func largeWrite(backlog: Int) {
-        var limit = MemoryLimit(bytes: 1 << 28)
-        limit.snapshotBacklog = backlog << 20
-        group.turn(leader) { replica, _ in replica.memoryLimit = limit }
-        let large = store("a", String(repeating: "v", count: 300_000))
-        #expect(
-            burst([store("b", "1"), large]) == [.applied, backlog == 96 ? .overloaded : .applied]
-        )
-    }
-
-    @Test("large writes that are slowed down give way to a logout")
-    mutating func logoutBehindLargeWrites() {
-        var limit = MemoryLimit(bytes: 1 << 28)
-        limit.snapshotBacklog = 32 << 20
-        group.turn(leader) { replica, _ in replica.memoryLimit = limit }
-        let large = Array(repeating: store("a", Self.value), count: 700)
-        let tokens = group.submit((large + [redis("DEL", "b")]).map { .write($0) }, at: leader)
-        for _ in 0...21 {
-            group.settle()
-            group.tick(leader)
-        }
-        let words = group.answers.words(tokens)
-        #expect(words.first == .overloaded && words.last == .applied)
-    }
-
     @Test("at the limit, a short script can still be loaded")
     mutating func scriptAtLimit() throws {
         limit(to: 1)
@@ -168,15 +123,6 @@ struct MemoryTests {
             return Command.call(call)
         }
         #expect(burst(loads) == [.applied, .noMemory])
-    }
-
-    @Test("a full memory leaves less for the backlog, in MiB", arguments: [47, 49])
-    mutating func largeWriteWhenFull(backlog: Int) {
-        var limit = MemoryLimit(bytes: 1 << 28, usedByOthers: 255 << 20)
-        limit.snapshotBacklog = backlog << 20
-        group.turn(leader) { replica, _ in replica.memoryLimit = limit }
-        let large = store("a", String(repeating: "v", count: 300_000))
-        #expect(burst([large]) == [backlog == 49 ? .overloaded : .applied])
     }
 
     @Test("at the limit, writes that grow nothing succeed")

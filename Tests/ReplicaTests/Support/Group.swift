@@ -252,7 +252,9 @@ struct Group {
         }
         if replica.applied > replica.raft.commit { fail("node \(index + 1) applies too early") }
         let isWaiting = members[index].work.contains { if case .run = $0 { true } else { false } }
-        if replica.applied < replica.raft.commit, !members[index].isUnfinished, !isWaiting {
+        if replica.applied < replica.raft.commit, !members[index].isUnfinished, !isWaiting,
+            replica.hasState
+        {
             fail("node \(index + 1) applies too late")
         }
         checkDigest(index)
@@ -260,6 +262,7 @@ struct Group {
 
     /// State machines that applied the same entries are equal.
     mutating func checkDigest(_ index: Int) {
+        guard members[index].replica.hasState else { return }
         let replica = members[index].replica
         if planted.contains(replica.raft.id) || !replica.isBetweenEntries { return }
         let digest = replica.machine.digest
@@ -286,10 +289,12 @@ struct Group {
 
     /// Submits all requests in one turn.
     @discardableResult
-    mutating func submit(_ requests: [Request], at id: NodeID) -> [RequestToken] {
+    mutating func submit(_ requests: [Request], at id: NodeID, client: UInt32 = 0) -> [RequestToken]
+    {
         let tokens = requests.map { answers.ask($0, at: id) }
         turn(id) { replica, effects in
-            for (request, token) in zip(requests, tokens) {
+            for (request, var token) in zip(requests, tokens) {
+                token.client = client
                 replica.submit(request, token, into: &effects)
             }
         }

@@ -4,6 +4,7 @@
 import Bytes
 import RaftCore
 import Replica
+import StateMachine
 import TestKit
 
 extension Group {
@@ -102,5 +103,22 @@ extension Group {
             settle()
         }
         if !self[id].isLeader { fail("node \(id.rawValue) was not elected") }
+    }
+}
+
+extension Group {
+    /// Elects a leader, and raises the group to the latest level.
+    mutating func electAtLatestLevel() -> NodeID {
+        let leader = elect()
+        turn(leader) { [ids] replica, _ in for id in ids { replica.setLevel(.latest, of: id) } }
+        if write(.raiseLevel(.latest), at: leader) != .ok { fail("the level was not raised") }
+        return leader
+    }
+
+    /// Sets the room of a node's log, in quarters of its spare memory.
+    mutating func setLogRoom(_ quarters: Int, at id: NodeID) {
+        var limit = MemoryLimit(bytes: 1 << 30)
+        limit.logRoom = LogRoom(bytes: quarters << 24, quarter: 1 << 24)
+        turn(id) { replica, _ in replica.memoryLimit = limit }
     }
 }

@@ -163,7 +163,9 @@ struct SharedAgentTests {
                 $0.store(session.with(agent: [], wrong), in: 1)
             }
         }
-        expect(.invalid("a user agent without sessions")) { _ = $0.retainAgent(text(1)) }
+        expect(.invalid("a user agent without sessions")) {
+            _ = $0.retainAgent(text(1), for: .default)
+        }
         expect(.invalid("duplicate user agent")) {
             _ = $0.records.insert(machine.records.payload(0), deadline: nil)
         }

@@ -29,6 +29,9 @@ package enum Counter: Int, CaseIterable, Sendable {
     case levelsRaised
     /// Writes that were logged with a limit on their memory.
     case limitedWrites
+    case trimmedRecords, statesReleased
+    /// Turns in which writes waited for a snapshot.
+    case slowedTurns
     /// Scripts whose guards did not hold.
     case scriptConflicts
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled

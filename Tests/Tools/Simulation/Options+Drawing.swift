@@ -105,6 +105,7 @@ extension Options {
         let parking = Int(stream.between(1_000...4_000) * Time.millisecond / tick)
         let pending = Int(stream.between(1_500...5_000) * Time.millisecond / tick)
         var tuning = Tuning(parkingTicks: parking, pendingTicks: pending)
+        tuning.groupCount = 1 << 30
         if stream.chance(permille: 850) {
             tuning.snapshotEntries = Int(stream.logUniform(8...256))
         }

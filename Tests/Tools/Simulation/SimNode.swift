@@ -20,6 +20,7 @@ enum NodeInput {
     case snapshotStored(SnapshotMark)
     case snapshotAbandoned
     case snapshotReceived(SnapshotMark, StateMachine)
+    case snapshotLoaded(SnapshotMark, StateMachine)
     case chunkStored(LogPosition, through: UInt64)
     case snapshotDamaged(LogPosition)
     case fetched(SnapshotFetch, FetchedChunk)

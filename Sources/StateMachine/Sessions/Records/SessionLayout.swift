@@ -190,13 +190,15 @@ enum SessionLayout {
     static func tombstone(
         of session: [UInt8],
         _ ending: StateMachine.Ending,
-        at endedAt: MachineTime
+        at endedAt: MachineTime,
+        retention: Milliseconds?
     ) -> [UInt8] {
         var note = RevocationNote()
         var end = SessionEnd.expired
         var link: SuccessorLink?
         let view = SessionView(payload: session)
         var tail = TombstoneTail()
+        tail.retention = retention
         tail.tokens = view.tokens.map { ($0.family, $0.previousID) }
         switch ending {
         case .expired: break

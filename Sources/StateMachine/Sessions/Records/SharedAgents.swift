@@ -22,6 +22,10 @@ struct AgentReference {
     /// The record's number has four bytes, the length two.
     static let byteCount = 6
 
+    fileprivate var memoryBytes: Int {
+        1 + length + KeyspaceLimits.recordOverheadBytes + Limits.sharedAgentOverheadBytes
+    }
+
     /// Writes the reference as a length-prefixed string.
     func encode(into writer: inout some FieldWriter) {
         writer.writeCount(Self.byteCount)
@@ -37,6 +41,13 @@ struct SharedAgents: Sendable {
     private var index = HashIndex()
     /// The number of sessions that refer to each record.
     private(set) var uses: [RecordID: Int] = [:]
+    /// The same for each application, whose number is the lowest byte of the key.
+    private var usesByApplication: [Int: Int] = [:]
+    /// Each application pays once for each agent that it uses. By its number.
+    private(set) var bytesByApplication = [Int](repeating: 0, count: ApplicationID.count)
+
+    /// The memory of all agents, with their records.
+    private(set) var wholeBytes = 0
 
     var count: Int { index.count }
     var memoryBytes: Int { count * Limits.sharedAgentOverheadBytes }
@@ -50,26 +61,46 @@ struct SharedAgents: Sendable {
     }
 
     /// Counts a use of the text, and stores it if it is new. Returns `nil` if it is not shared.
-    mutating func retain(_ text: ArraySlice<UInt8>, in keyspace: inout Keyspace) -> AgentReference?
-    {
+    mutating func retain(
+        _ text: ArraySlice<UInt8>,
+        for owner: ApplicationID,
+        in keyspace: inout Keyspace
+    ) -> AgentReference? {
         guard Limits.sharedAgentLengths ~= text.count else { return nil }
         let hash = keyspace.hash(text)
         guard
             let record = record(of: text, hash: hash, in: keyspace.records)
                 ?? insert(text, hash: hash, into: &keyspace.records)
         else { return nil }
-        retain(record)
-        return AgentReference(record: record, length: text.count)
+        let agent = AgentReference(record: record, length: text.count)
+        retain(agent, for: owner)
+        return agent
     }
 
-    mutating func retain(_ record: RecordID) { uses[record, default: 0] += 1 }
+    mutating func retain(_ agent: AgentReference, for owner: ApplicationID) {
+        let known = uses.count
+        uses[agent.record, default: 0] += 1
+        if uses.count > known { wholeBytes += agent.memoryBytes }
+        charge(owner, for: agent, sign: 1)
+    }
+
+    private mutating func charge(_ owner: ApplicationID, for agent: AgentReference, sign: Int) {
+        let key = Int(agent.record) << 8 | owner.index
+        let old = usesByApplication[key] ?? 0
+        usesByApplication[key] = old + sign == 0 ? nil : old + sign
+        guard old == 0 || old + sign == 0 else { return }
+        bytesByApplication[owner.index] += sign * agent.memoryBytes
+    }
 
     /// Ends a session's use of its agent, if that is shared.
     mutating func release(of session: SessionView, in keyspace: inout Keyspace) {
-        guard let record = session.sharedAgent?.record else { return }
+        guard let agent = session.sharedAgent else { return }
+        charge(session.application, for: agent, sign: -1)
+        let record = agent.record
         guard let count = uses[record] else { preconditionFailure("a shared agent has no uses") }
         uses[record] = count > 1 ? count - 1 : nil
         guard count == 1 else { return }
+        wholeBytes -= agent.memoryBytes
         index.remove(record, hash: keyspace.hash(keyspace.records.agent(record)))
         keyspace.records.remove(record)
     }
@@ -111,7 +142,7 @@ extension SharedAgents {
     mutating func restoreUse(by session: SessionView, in records: RecordTable) throws(DecodeError) {
         guard let agent = session.sharedAgent else { return }
         guard records.has(agent) else { throw .invalid("a session's user agent is missing") }
-        retain(agent.record)
+        retain(agent, for: session.application)
     }
 
     var areAllUsed: Bool { uses.count == count }
@@ -162,18 +193,21 @@ extension StateMachine {
     }
 
     /// Counts a new session's use of its agent. Returns `nil` if the session must store the text.
-    mutating func retainAgent(_ text: ArraySlice<UInt8>) -> AgentReference? {
-        level.has(.sharedAgents) ? agents.retain(text, in: &keyspace) : nil
+    mutating func retainAgent(_ text: ArraySlice<UInt8>, for owner: ApplicationID)
+        -> AgentReference?
+    {
+        level.has(.sharedAgents) ? agents.retain(text, for: owner, in: &keyspace) : nil
     }
 
     /// Counts a reissued session's use of its agent, and returns the record to store. Call this
     /// before the old record releases its agent.
     mutating func retainingAgent(of session: SessionView) -> SessionView {
         if let shared = session.sharedAgent {
-            agents.retain(shared.record)
+            agents.retain(shared, for: session.application)
             return session
         }
         let text = session.storedAgent
-        return retainAgent(text).map { session.with(agent: text, $0) } ?? session
+        return retainAgent(text, for: session.application).map { session.with(agent: text, $0) }
+            ?? session
     }
 }

@@ -6,6 +6,7 @@
 //       1  refresh tokens  family 16 | previous id 16
 //       2  methods         length-prefixed
 //       3  guest           handle 16 | fields
+//       4  retention       varint, in milliseconds; from level 5 on
 
 import Bytes
 import Keyspace
@@ -19,11 +20,15 @@ struct TombstoneTail {
     var methods: ArraySlice<UInt8>?
     /// The fields of a guest's session, kept for a retry of the login that has ended it.
     var guest: (login: SessionHandle, fields: [SessionField])?
+    /// The policy's `tombstoneRetention`, within which the tombstone is not trimmed.
+    var retention: Milliseconds?
 
     init() {}
 
     func encode(into writer: inout ByteWriter) {
-        let parts = [deadline != nil, tokens != nil, methods != nil, guest != nil]
+        let parts = [
+            deadline != nil, tokens != nil, methods != nil, guest != nil, retention != nil,
+        ]
         let flags = parts.reversed().reduce(0 as UInt8) { $0 << 1 | ($1 ? 1 : 0) }
         guard flags != 0 else { return }
         writer.write(flags)
@@ -37,16 +42,18 @@ struct TombstoneTail {
             writer.write(guest.login)
             writer.write(guest.fields)
         }
+        if let retention { writer.writeVarint(retention.count) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         guard !reader.isAtEnd else { return }
         let flags = try reader.readUInt8()
-        guard 1..<16 ~= flags else { throw .unknownTag(flags) }
+        guard 1..<32 ~= flags else { throw .unknownTag(flags) }
         if flags & 1 != 0 { deadline = try MachineTime(checking: try reader.readUInt64()) }
         if flags & 2 != 0 { tokens = (try reader.readShortDigest(), try reader.readShortDigest()) }
         if flags & 4 != 0 { methods = try reader.readLengthPrefixed(limit: Limits.labelBytes) }
         if flags & 8 != 0 { guest = (try reader.readHandle(), try reader.readFields()) }
+        if flags & 16 != 0 { retention = Milliseconds(try reader.readVarint()) }
     }
 }
 

@@ -38,6 +38,7 @@ final class Cluster {
     let isTogether: Bool
     let hasSentinels: Bool
     let hasUsers: Bool
+    let hasSlowSnapshots: Bool
     let reads: ReadRule
     let pipelineMax: Int
     private let seed: UInt64
@@ -73,6 +74,7 @@ final class Cluster {
         isTogether = random.oneIn(3)
         hasSentinels = random.oneIn(4)
         hasUsers = seed.isMultiple(of: 3)
+        hasSlowSnapshots = seed % 4 == 1
         reads = random.oneIn(2) ? .quorum : .lease(driftPermille: 100)
         pipelineMax = random.pick([3, 128, 128])
         latencyMax = random.pick([1, 4, 8]) * Time.millisecond

@@ -235,6 +235,13 @@ final class ClusterNode {
     private func endTurn(_ number: Int, at time: MachineTime) {
         let group = groups[number]
         group.isDirty = false
+        if cluster.hasSlowSnapshots {
+            group.replica.memoryLimit = MemoryLimit(bytes: 1 << 30)
+            if cluster.hasFaults {
+                group.replica.memoryLimit?.logRoom = .simulated(at: cluster.now, on: id)
+            }
+            if group.replica.isSlowed { cluster.counts[.slowedTurns] += 1 }
+        }
         group.replica.endTurn(wallTime: time, monotonicTime: now, into: &group.effects)
         if let reason = group.effects.stop { cluster.fail("\(id.rawValue) stops: \(reason)") }
         group.requests.endTurn(of: &group.replica, &group.effects)

@@ -114,7 +114,9 @@ extension Simulator {
         if replica.applied > replica.raft.commit {
             return fail("\(node.number) has applied what is not committed")
         }
-        guard replica.applied > process.applied, replica.isBetweenEntries else { return }
+        guard replica.applied > process.applied, replica.isBetweenEntries, replica.hasState else {
+            return
+        }
         process.applied = replica.applied
         if node.isCorrupt {
             // A leader's snapshot may have replaced the corrupted state machine, while a report of
@@ -127,6 +129,7 @@ extension Simulator {
             node.isCorrupt = !matchesGroup || !replica.machine.areRecordsIntact
             return
         }
+        checkPast(in: replica)
         addToFingerprint(replica.machine.digest.rawValue)
         let digest = replica.machine.digest.rawValue
         if let violation = checker.checkAppliedState(replica.applied, digest: digest) {

@@ -244,7 +244,8 @@ extension Simulator {
         node.disk = Self.newDisk(
             node.id,
             membership: bootstrapMembership(of: node),
-            salt: faults.random.next()
+            salt: faults.random.next(),
+            state: initialStateMachine()
         )
         startWiped(node)
     }

@@ -103,11 +103,11 @@ extension Simulator {
         // The first input of a turn is between turns. Inputs after the safety phase would undo the
         // healing.
         guard process.position == 1, phase == .safety, !node.isDamaged, !node.isWipedWithOldID,
-            !node.isCorrupt,
+            !node.isCorrupt, process.replica.hasState,
             process.replica.raft.mayDrop(excludedAt: position), canLoseDisk(node)
         else { return }
         let batch = process.replica.drop(
-            for: Work.initialStateMachine(),
+            for: initialStateMachine(),
             seed: 0,
             into: &process.effects
         )
@@ -119,7 +119,7 @@ extension Simulator {
         )
         let empty = SnapshotFile(
             mark: SnapshotMark(position: .origin, membership: .none),
-            bytes: Work.initialStateMachine().encodedSnapshot()
+            bytes: initialStateMachine().encodedSnapshot()
         )
         let steps = min(node.diskRandom.below(12), 3)
         guard steps > 0 else { return }

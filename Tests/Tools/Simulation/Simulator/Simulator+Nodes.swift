@@ -20,7 +20,12 @@ extension Simulator {
         nodes.append(
             SimNode(
                 id: id,
-                disk: Self.newDisk(id, membership: membership, salt: random.next()),
+                disk: Self.newDisk(
+                    id,
+                    membership: membership,
+                    salt: random.next(),
+                    state: initialStateMachine()
+                ),
                 clock: clock,
                 codec: usesOldCodec ? .v1 : .latest,
                 // A node that is added later has the release that the operator uses at that time.
@@ -33,14 +38,19 @@ extension Simulator {
         recordWallOffset(of: nodes[nodes.count - 1])
     }
 
-    static func newDisk(_ id: NodeID, membership: Membership, salt: UInt64) -> SimDisk {
+    static func newDisk(
+        _ id: NodeID,
+        membership: Membership,
+        salt: UInt64,
+        state: StateMachine = Work.initialStateMachine()
+    ) -> SimDisk {
         guard let incarnation = Incarnation(rawValue: salt | 1) else {
             preconditionFailure("an odd number is not 0")
         }
         let mark = SnapshotMark(position: .origin, membership: membership)
         return SimDisk(
             incarnation: incarnation,
-            first: SnapshotFile(mark: mark, bytes: Work.initialStateMachine().encodedSnapshot())
+            first: SnapshotFile(mark: mark, bytes: state.encodedSnapshot())
         )
     }
 
@@ -146,7 +156,7 @@ extension Simulator {
         counts[.damageNoticed] += 1
         let origin = SnapshotFile(
             mark: SnapshotMark(position: .origin, membership: bootstrapMembership(of: node)),
-            bytes: Work.initialStateMachine().encodedSnapshot()
+            bytes: initialStateMachine().encodedSnapshot()
         )
         guard node.disk.salvage(origin: origin), let recovered = node.disk.recover() else {
             node.status = .lost

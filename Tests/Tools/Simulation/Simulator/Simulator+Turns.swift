@@ -62,6 +62,7 @@ extension Simulator {
         process.raftBeforeTurn = process.replica.raft
         process.spaceBefore = process.replica.space
         limitMemory(of: &process.replica)
+        shortenMemory(of: &process.replica)
         counts[.turns] += 1
         runSteps(node, process)
     }
@@ -141,7 +142,8 @@ extension Simulator {
             {
                 return sendReply(.done(reply), to: request)
             }
-            let token = process.newToken()
+            var token = process.newToken()
+            token.client = UInt32(request.client)
             process.requests[token] = request
             process.requests[token]?.submittedAt = now
             let step = request.request(at: process.replica.machine)
@@ -157,8 +159,9 @@ extension Simulator {
             if process.replica.persisted(mark) == .whole { process.needsWholeTurn = true }
         case .snapshotStored(let mark): process.replica.snapshotStored(mark)
         case .snapshotAbandoned: process.replica.snapshotAbandoned()
-        case .snapshotReceived(let mark, let machine):
-            process.replica.snapshotReceived(mark, machine)
+        case .snapshotReceived(let mark, let machine): load(machine, at: mark, node, process)
+        case .snapshotLoaded(let mark, let machine):
+            if !process.replica.hasState { process.replica.snapshotReceived(mark, machine) }
         case .chunkStored(let position, let end):
             process.replica.chunkStored(position, through: end)
         case .snapshotDamaged(let position): process.replica.snapshotDamaged(position)

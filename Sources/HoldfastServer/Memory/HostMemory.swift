@@ -1,0 +1,53 @@
+// Finds how much memory this process can get: the least of the host's, of the limits of its control
+// groups, and of its own limits.
+
+import ClusterConfig
+import Glibc
+
+struct HostMemory {
+    /// The directory that contains /proc and /sys; tests use their own.
+    var root = ""
+
+    var bytes: Int {
+        let own = [RLIMIT_DATA, RLIMIT_AS].compactMap { resource -> Int? in
+            var limit = rlimit()
+            return getrlimit(__rlimit_resource_t(resource.rawValue), &limit) == 0
+                ? Int(exactly: limit.rlim_cur) : nil
+        }
+        let physical = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
+        return (own + groupLimits).reduce(max(0, physical), min)
+    }
+
+    private var groupLimits: [Int] {
+        lines("/proc/self/cgroup").flatMap { line -> [Int] in
+            // The hierarchy, its controllers (none in version 2), and the path.
+            let fields = line.split(
+                separator: UInt8(ascii: ":"),
+                maxSplits: 2,
+                omittingEmptySubsequences: false
+            )
+            guard fields.count == 3, fields[1].isEmpty || fields[1].elementsEqual("memory".utf8)
+            else { return [] }
+            let (mount, file) =
+                fields[1].isEmpty ? ("", "memory.max") : ("/memory", "memory.limit_in_bytes")
+            let names = fields[2].split(separator: UInt8(ascii: "/")).map(Self.text)
+            // Ancestors limit a group too, and a container sees its own group as the root.
+            return (0...names.count).compactMap { depth in
+                let path = (["/sys/fs/cgroup" + mount] + names.prefix(depth) + [file]).joined(
+                    separator: "/"
+                )
+                return lines(path).first.flatMap { Int(Self.text($0)) }
+            }
+        }
+    }
+
+    private static func text(_ bytes: ArraySlice<UInt8>) -> String {
+        String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Returns no lines if the file cannot be read.
+    private func lines(_ path: String) -> [ArraySlice<UInt8>] {
+        let text = (try? FileText.read(root + path, bytesMax: 64 * 1024)) ?? ""
+        return Array(text.utf8).split(separator: UInt8(ascii: "\n"))
+    }
+}

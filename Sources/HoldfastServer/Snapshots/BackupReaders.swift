@@ -1,0 +1,63 @@
+// Keeps the snapshots open that backups are copying: a busy group replaces its snapshot many times
+// during a slow copy. A copy is known by the offset that it needs next, because older tools open a
+// connection for each chunk. Used only on the snapshot thread.
+
+import LogStore
+import RaftCore
+
+struct BackupReaders {
+    struct Chunk: Sendable {
+        /// The size of the file in bytes.
+        var total: UInt64
+        /// Distinguishes the file from others with the same name.
+        var tag: UInt32
+        var bytes: ArraySlice<UInt8>
+    }
+
+    private struct Copy {
+        var reader: SnapshotReader
+        var nextOffset: UInt64
+        var readAt: Instant
+    }
+
+    /// The least recently read first.
+    private var copies: [Copy] = []
+
+    /// Each can hold the disk space of a removed snapshot.
+    private static let copiesMax = 4
+    /// As long as the tool waits for a chunk.
+    static let timeoutMilliseconds: UInt64 = 30_000
+
+    /// Returns `nil` if the file is gone or was replaced, or if it ends before the chunk.
+    mutating func read(_ request: BackupChunkRequest, from files: SnapshotFiles, at now: Instant)
+        throws(LogStoreError) -> Chunk?
+    {
+        func isWanted(_ reader: SnapshotReader) -> Bool {
+            reader.group == request.group && reader.mark.position == request.position
+                && request.tag.map { $0 == reader.tag } != false
+        }
+        let known = copies.firstIndex { isWanted($0.reader) && $0.nextOffset == request.offset }
+        let reader =
+            if let known { copies.remove(at: known).reader as SnapshotReader? } else {
+                try files.reader(of: request.group, at: request.position)
+            }
+        guard let reader, isWanted(reader),
+            case .bytes(let bytes, let isLast) = try reader.read(
+                at: request.offset,
+                bytesMax: Limits.backupChunkBytes
+            )
+        else { return nil }
+        if request.offset == 0 { try reader.checkEnd() }
+        if !isLast {
+            if copies.count == Self.copiesMax { copies.removeFirst() }
+            copies.append(
+                Copy(reader: reader, nextOffset: request.offset + UInt64(bytes.count), readAt: now)
+            )
+        }
+        return Chunk(total: reader.byteCount, tag: reader.tag, bytes: bytes)
+    }
+
+    mutating func closeStalled(at now: Instant) {
+        copies.removeAll { now.milliseconds(since: $0.readAt) >= Self.timeoutMilliseconds }
+    }
+}

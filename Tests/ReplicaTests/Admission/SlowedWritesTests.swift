@@ -1,0 +1,106 @@
+// Tests the writes that wait because the snapshots are behind.
+
+import Bytes
+import HoldfastWire
+import Keyspace
+import RaftCore
+import Replica
+import StateMachine
+import Testing
+
+@Suite("Writes that wait for a snapshot")
+struct SlowedWritesTests {
+    private static let value = String(repeating: "v", count: 30_000)
+    private var group = Group(tuning: Tuning(parkingTicks: 30, pendingTicks: 60))
+    private let leader: NodeID
+    private let save: [RequestToken]
+
+    init() {
+        leader = group.electAtLatestLevel()
+        group.setLogRoom(0, at: leader)
+        save = group.submit([.write(store("cart", Self.value))], at: leader, client: 1)
+    }
+
+    private mutating func send(_ commands: [Command], from client: UInt32) -> [AnswerWord?] {
+        let tokens = group.submit(commands.map { .write($0) }, at: leader, client: client)
+        group.settle()
+        return group.answers.words(tokens)
+    }
+
+    private mutating func resume() {
+        group.setLogRoom(2, at: leader)
+        group.settle()
+    }
+
+    @Test("a save waits without an error, and small writes of other clients pass it")
+    mutating func passing() {
+        #expect(
+            send([login(1), logout(1), store("a")], from: 2) == [.applied, .applied, .applied]
+        )
+        group.tickAll(count: 29)
+        #expect(group.answers.words(save) == [nil])
+        #expect(group[leader].isSlowed)
+        resume()
+        #expect(group.answers.words(save) == [.applied])
+        #expect(!group[leader].isSlowed)
+    }
+
+    @Test("a write does not pass one of its own client")
+    mutating func ownOrder() {
+        #expect(send([store("lock")], from: 1) == [nil])
+        resume()
+        #expect(group[leader].machine.has("lock"))
+    }
+
+    @Test("a logout does not pass the save that would undo it", arguments: [false, true])
+    mutating func sameKey(isFlush: Bool) {
+        #expect(send([isFlush ? redis("FLUSHDB") : redis("DEL", "cart")], from: 2) == [nil])
+        resume()
+        #expect(group.answers.words(save) == [.applied])
+        #expect(!group[leader].machine.has("cart"))
+    }
+
+    @Test("a flood of small writes waits too, and keeps no other client from passing")
+    mutating func flood() {
+        let writes = (0..<300).map { store("\($0)", String(Self.value.prefix(1_000))) }
+        let passed = send(writes, from: 2).count { $0 == .applied }
+        #expect(100..<150 ~= passed)
+        group.tick(leader)
+        #expect(send([store("b")], from: 2) == [nil])
+        #expect(send([login(1)], from: 3) == [.applied])
+        group.setLogRoom(-2, at: leader)
+        #expect(send([login(2)], from: 3) == [nil])
+    }
+
+    @Test("a write ends at its time limit, or when its client gives up", arguments: [false, true])
+    mutating func ended(isGivenUp: Bool) throws {
+        if isGivenUp {
+            group.turn(leader) { replica, effects in
+                replica.dropParked(into: &effects) { _ in true }
+            }
+        } else {
+            group.tickAll(count: 30)
+        }
+        resume()
+        guard case .refused(let error)? = group.answers[save[0]]?.answer else {
+            throw ErrorReply.syntax
+        }
+        #expect(error.code == (isGivenUp ? "UNAVAILABLE" : "OVERLOADED"))
+        #expect(!group[leader].machine.has("cart"))
+    }
+
+    @Test("a follower whose snapshots are far behind takes no entries, and delays no commit")
+    mutating func follower() {
+        let slow = group.followers(of: leader)[0]
+        let term = group[leader].raft.term
+        group.setLogRoom(-2, at: slow)
+        resume()
+        #expect(group.answers.words(save) == [.applied])
+        group.tickAll(count: 50)
+        #expect(!group[slow].machine.has("cart"))
+        group.setLogRoom(0, at: slow)
+        group.rest()
+        #expect(group[slow].machine.has("cart"))
+        #expect(group[slow].raft.term == term)
+    }
+}
