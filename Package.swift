@@ -42,11 +42,12 @@ let product = """
     LogStore: Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing
     NodeData: Bytes Keyspace LogStore NodeBasics PeerWire RaftCore Sealing StateMachine
     ClusterConfig: Bytes CYAML RaftCore Routing Sealing NIOCore
+    HoldfastLookup: NIOConcurrencyHelpers NIOCore NIOPosix
     HoldfastTLS: Bytes NIOCore NIOSSL
-    Transport: ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
+    Transport: ClusterConfig HoldfastLookup HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
-    ClusterStatus: Bytes ClusterConfig HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
-        Transport NIOCore NIOPosix
+    ClusterStatus: Bytes ClusterConfig HoldfastLookup HoldfastTLS HoldfastWire NodeBasics RaftCore \
+        Sealing Transport NIOCore NIOPosix
     HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands HoldfastWire Keyspace \
         LogStore NodeBasics NodeData PeerWire RaftCore Replica Requests Routing Scripting Sealing \
         Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix \
@@ -54,7 +55,7 @@ let product = """
     holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 
-    HoldfastClient: Bytes HoldfastTLS HoldfastWire Configuration? Metrics? Tracing? \
+    HoldfastClient: Bytes HoldfastLookup HoldfastTLS HoldfastWire Configuration? Metrics? Tracing? \
         Logging NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL ServiceLifecycle
     HoldfastHummingbird: HoldfastClient HoldfastWire Hummingbird Logging NIOConcurrencyHelpers
     HoldfastTesting: Bytes Commands HoldfastClient HoldfastWire Keyspace Secrets StateMachine \
@@ -63,9 +64,9 @@ let product = """
     phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
     PhoneTokens:
 
-    HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire Keyspace \
-        LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing StateMachine Transport \
-        Crypto NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
+    HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastLookup HoldfastTLS \
+        HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing \
+        StateMachine Transport Crypto NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
     holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient HoldfastWire \
         LogStore NodeBasics RaftCore Routing Sealing Secrets StateMachine Transport ArgumentParser \
         Logging UnixSignals

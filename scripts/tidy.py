@@ -23,10 +23,12 @@ FUNCTION_LINES_MAX = 70
 PLATFORM = {"Darwin", "FoundationEssentials", "Glibc", "Musl", "Synchronization"}
 # Apple's platforms have no FoundationEssentials, and Hummingbird's interface uses HTTPTypes.
 # A startup loads snapshots on the threads of Dispatch, which Swift's concurrency links in any case.
+# Lookups of names block such threads too.
 MORE_IMPORTS = {
     "HoldfastClient": {"Foundation"},
     "HoldfastHummingbird": {"Foundation", "HTTPTypes"},
     "LogStore": {"Dispatch"},
+    "HoldfastLookup": {"Dispatch"},
 }
 WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire", "Secrets"}
 PURE = {"Bytes", "RaftCore", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "Checkers", "Simulation"}

@@ -3,6 +3,7 @@
 // see the current state. If the calling task is cancelled, the call ends at once.
 
 package import ClusterConfig
+import HoldfastLookup
 import HoldfastTLS
 package import HoldfastWire
 import NIOCore
@@ -82,6 +83,7 @@ package enum NodeProbe {
 /// Carries one command at a time. An error ends it.
 package struct ProbeConnection: Sendable {
     private let address: String
+    private let isFromNode: Bool
     private let timeout: TimeAmount
     private let channel: EventLoopFuture<any Channel>
 
@@ -90,6 +92,7 @@ package struct ProbeConnection: Sendable {
     /// `timeout` applies separately to connecting (capped at ten seconds) and to each reply.
     package init(to node: NodeConfiguration, using encryption: Encryption, timeout: Duration) {
         address = "\(node.host):\(node.clusterPort)"
+        isFromNode = encryption.localNode != nil
         self.timeout = TimeAmount(timeout)
         channel = encryption.connect(
             to: node,
@@ -106,6 +109,13 @@ package struct ProbeConnection: Sendable {
     package func send(_ arguments: [String]) async throws(ProbeError) -> RESPValue {
         let reply = channel.eventLoop.makePromise(of: RESPValue.self)
         channel.cascadeFailure(to: reply)
+        // A node must answer its own clients in time, and the lookup continues for its next probe.
+        if isFromNode {
+            let timer = channel.eventLoop.scheduleTask(in: timeout * 2) { [address] in
+                reply.fail(ProbeError("\(address): not reachable"))
+            }
+            channel.whenComplete { _ in timer.cancel() }
+        }
         channel.whenSuccess { [timeout] channel in
             guard channel.isActive else { return reply.fail(ProbeError.closed) }
             let timer = channel.eventLoop.scheduleTask(in: timeout) {
@@ -126,6 +136,8 @@ package struct ProbeConnection: Sendable {
             }
         } catch let error as ProbeError {
             throw error
+        } catch let error as HostLookup.Failure {
+            throw ProbeError("\(address): not reachable: \(error)")
         } catch let error as Encryption.Failure {
             throw ProbeError("\(address): \(error)", cause: error.isDistrust ? .distrust : nil)
         } catch {

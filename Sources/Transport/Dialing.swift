@@ -1,6 +1,7 @@
 // Opens TCP connections to nodes; `Encryption` adds TLS if it is configured.
 
 import Glibc
+import HoldfastLookup
 package import NIOCore
 import NIOPosix
 
@@ -14,7 +15,7 @@ package enum Dialing {
     /// The time between unanswered probes; short, so that a dead connection is closed soon.
     private static let keepaliveIntervalSeconds = 1
 
-    /// Connects to `host` at `port`.
+    /// Connects to `host` at `port`. The timeout begins after the lookup of the name.
     ///
     /// Add handlers to the returned channel. There is no channel initializer, because NIO would run
     /// it for each address that it tries.
@@ -28,6 +29,16 @@ package enum Dialing {
         timeout: TimeAmount = timeout,
         ackTimeout: TimeAmount? = nil
     ) -> EventLoopFuture<any Channel> {
+        AddressBook.shared.resolve(host, on: loop).flatMap {
+            bootstrap(on: loop, timeout, ackTimeout).resolver($0).connect(host: host, port: port)
+        }
+    }
+
+    private static func bootstrap(
+        on loop: any EventLoop,
+        _ timeout: TimeAmount,
+        _ ackTimeout: TimeAmount?
+    ) -> ClientBootstrap {
         var bootstrap = ClientBootstrap(group: loop)
             .connectTimeout(timeout)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
@@ -40,7 +51,7 @@ package enum Dialing {
                 .channelOption(.tcpOption(.keepIdle), value: keepaliveIdleSeconds)
                 .channelOption(.tcpOption(.keepInterval), value: keepaliveIntervalSeconds)
         }
-        return bootstrap.connect(host: host, port: port)
+        return bootstrap
     }
 }
 

@@ -8,6 +8,7 @@
 
 package import ClusterConfig
 import Glibc
+package import HoldfastLookup
 package import Logging
 package import NIOCore
 package import NIOPosix

@@ -3,6 +3,7 @@
 import Bytes
 import Foundation
 import HoldfastAdmin
+import HoldfastLookup
 import NIOCore
 import TestKit
 import Testing

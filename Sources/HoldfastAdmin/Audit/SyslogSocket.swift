@@ -5,8 +5,8 @@
 
 import ClusterConfig
 import Glibc
+package import HoldfastLookup
 import NIOCore
-package import Transport
 
 package enum SyslogAddress: Equatable, Sendable {
     case unix(String)

@@ -1,6 +1,7 @@
 // A thread-safe handle to a `ConnectionCore`, which does all its work on one event loop. Each
 // request gets exactly one result. The core must never be used off its loop.
 
+import HoldfastLookup
 import HoldfastTLS
 import HoldfastWire
 import NIOCore
@@ -55,7 +56,7 @@ final class Connection: Sendable {
     }
 
     /// Connects. `timeout` limits the TCP connect alone; the core limits connect and HELLO
-    /// together. `resolver` looks up host names; `nil` selects the system resolver.
+    /// together. `resolver` looks up host names; `nil` selects the `AddressBook`.
     func open(
         timeout: TimeAmount,
         tls: SharedTLS? = nil,
@@ -72,9 +73,17 @@ final class Connection: Sendable {
         let context =
             tls.map { $0.context(on: loop).map { $0 as NIOSSLContext? } }
             ?? loop.makeSucceededFuture(nil)
-        helloCommand.and(context)
-            .flatMap { helloCommand, context in
-                self.connect(timeout, resolver).flatMapThrowing { channel in
+        let resolved =
+            resolver.map(loop.makeSucceededFuture)
+            ?? AddressBook.shared.resolve(address.host, on: loop)
+        loop.execute {
+            core.value.isLookingUp = true
+            resolved.whenComplete { _ in core.value.isLookingUp = false }
+        }
+        helloCommand.and(context).and(resolved)
+            .flatMap { settings, resolver in
+                let (helloCommand, context) = settings
+                return self.connect(timeout, resolver).flatMapThrowing { channel in
                     core.value.helloCommand =
                         helloCommand + (application.map { ["APP", $0] } ?? [])
                     core.value.uncheckedClusterID = clusterID

@@ -43,6 +43,9 @@ final class ConnectionCore: ChannelInboundHandler {
         machine = ConnectionMachine(bounds: bounds, now: .now())
     }
 
+    /// Whether the node's name is not resolved yet. The lookup outlasts this connection.
+    var isLookingUp = false
+
     // MARK: From the client
 
     /// Starts the timeout for connect and HELLO.
@@ -253,7 +256,8 @@ final class ConnectionCore: ChannelInboundHandler {
         switch action {
         case .keepOpen: break
         case .suspect: onEvent(.suspect)
-        case .close(let reason): close(reason)
+        case .close(let reason):
+            close(isLookingUp ? "the lookup of its name failed: no answer in time" : reason)
         }
         armTimer()
     }

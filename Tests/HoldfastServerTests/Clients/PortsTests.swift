@@ -10,6 +10,7 @@ import Synchronization
 import TestKit
 import Testing
 
+@testable import HoldfastLookup
 @testable import HoldfastServer
 @testable import Transport
 

@@ -1,12 +1,21 @@
 // Looks up the addresses of a host with the system's resolver, as configured: /etc/hosts, DNS or
 // other sources.
 
-import Glibc
 package import NIOCore
+
+#if canImport(Glibc)
+import Glibc
+#elseif canImport(Musl)
+import Musl
+#else
+import Darwin
+#endif
 
 package struct HostLookup: Sendable {
     package struct Failure: Error, CustomStringConvertible {
         package var description: String
+
+        package init(description: String) { self.description = description }
     }
 
     /// Returns all addresses of the host with this port, without duplicates. Blocks until the
@@ -18,7 +27,11 @@ package struct HostLookup: Sendable {
 
     package static let system = HostLookup { host, port throws(Failure) in
         var hints = addrinfo()
+        #if canImport(Glibc)
         hints.ai_socktype = CInt(SOCK_STREAM.rawValue)
+        #else
+        hints.ai_socktype = SOCK_STREAM
+        #endif
         var list: UnsafeMutablePointer<addrinfo>?
         let code = getaddrinfo(host, String(port), &hints, &list)
         guard code == 0 else { throw Failure(description: String(cString: gai_strerror(code))) }
