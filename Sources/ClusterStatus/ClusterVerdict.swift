@@ -32,7 +32,9 @@ package struct ClusterVerdict: Sendable {
             ?? Self.judge(groups, isFlawless: faults.isEmpty, isPlaced: status.isPlaced)
         text = judged.text
         // An upgrade leaves the level `ok`, for which a script may wait before it finalizes.
-        level = judged.level == .ok && !status.memoryWarnings.isEmpty ? .warning : judged.level
+        level =
+            judged.level == .ok && !(status.memoryWarnings + status.clockWarnings).isEmpty
+            ? .warning : judged.level
     }
 
     private static func judge(_ groups: [GroupHealth], isFlawless: Bool, isPlaced: Bool) -> (
@@ -150,12 +152,32 @@ extension ClusterStatus {
     }
 
     /// What needs attention, although no node is at fault.
-    package var warnings: [String] { memoryWarnings + [unfinishedUpgrade].compactMap(\.self) }
+    package var warnings: [String] {
+        memoryWarnings + clockWarnings + [unfinishedUpgrade].compactMap(\.self)
+    }
 
     fileprivate var memoryWarnings: [String] {
         nodes.filter(\.isMember).flatMap { node in
             node.memoryWarnings.map { "\(node.name): \($0.text)" }
         } + fullShares
+    }
+
+    fileprivate var clockWarnings: [String] {
+        // After a pause, a node's reports of the other clocks are a few seconds old.
+        let secondsMin = 10
+        let members = nodes.filter(\.isMember)
+        var warnings = members.filter { $0.clockOffsetSeconds.magnitude >= secondsMin }.map {
+            let side = $0.clockOffsetSeconds > 0 ? "ahead of" : "behind"
+            return
+                "\($0.name): its clock is \($0.clockOffsetSeconds.magnitude) s \(side) the others: correct it"
+        }
+        if let ahead = members.map(\.loggedSecondsAhead).max(), ahead >= secondsMin {
+            warnings.append(
+                "the cluster's time is \(ahead) s ahead of the clocks, so dates are wrong: see "
+                    + "docs/operations/start.md"
+            )
+        }
+        return warnings
     }
 
     /// Begins at 90 %, as the alert does: a write is refused before the share reaches 100 %.

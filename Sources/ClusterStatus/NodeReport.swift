@@ -25,6 +25,10 @@ package struct NodeReport: Sendable {
     /// The moment of the report, by which rates are computed; `nil` from an older release.
     package var uptimeMilliseconds: UInt64?
 
+    /// How far the host's clock, and the time in any log, is ahead of the clocks of most hosts.
+    package var clockOffsetSeconds = 0
+    package var loggedSecondsAhead = 0
+
     package var clients = Clients()
     /// Memory used by sessions and values.
     package var memoryBytes = 0
@@ -207,6 +211,10 @@ extension NodeReport {
         if !memoryWarnings.isEmpty {
             lines.append("memory_warnings:" + Self.text(memoryWarnings.map { ($0.rawValue, 1) }))
         }
+        if clockOffsetSeconds != 0 { lines.append("clock_offset_seconds:\(clockOffsetSeconds)") }
+        if loggedSecondsAhead > 0 {
+            lines.append("logged_time_ahead_seconds:\(loggedSecondsAhead)")
+        }
         if isStopping { lines.append("stopping:1") }
         if isAwaitingUsers { lines.append("awaiting_users:1") }
         if hasLeft { lines.append("removed:1") }
@@ -242,6 +250,8 @@ extension NodeReport {
         clusterID = info["cluster_id"] ?? ""
         uptimeSeconds = Int64(info.number("uptime_in_seconds"))
         uptimeMilliseconds = info["uptime_in_milliseconds"].flatMap { UInt64($0) }
+        clockOffsetSeconds = info["clock_offset_seconds"].flatMap { Int($0) } ?? 0
+        loggedSecondsAhead = info.number("logged_time_ahead_seconds")
         clients.connected = info.number("connected_clients")
         clients.max = info.number("maxclients")
         clients.accepted = info.number("total_connections_received")

@@ -17,8 +17,6 @@ struct FollowerReads: Sendable {
     var barriers = ReadBarriers(tokensAfter: 1 << 63)
     /// The tick before which reads are redirected, after a failure.
     var pausedUntilTick = 0
-    /// The latest time of day that the driver passed in.
-    var ownTime = MachineTime.zero
 }
 
 extension Replica {
@@ -56,7 +54,7 @@ extension Replica {
     }
 
     package func seemsToNeedLeader(for proof: ValidateSession) -> Bool {
-        machine.validate(proof, now: followerReads.ownTime).followUp != .answer
+        machine.validate(proof, now: time).followUp != .answer
     }
 
     /// Whether reads are queued, and no request for earlier ones is in flight.

@@ -43,7 +43,7 @@ extension Replica {
     ) {
         let waiting = WaitingRequest(request: request, token: token, arrivedAtTick: ticks - waited)
         guard raft.isLeader, !raft.isTransferring else { return handle(waiting, &effects) }
-        serve(waiting, until: nil, at: followerReads.ownTime, &effects)
+        serve(waiting, until: nil, at: time, &effects)
     }
 
     private mutating func prefetchSessions(of reads: [WaitingRequest]) {

@@ -102,6 +102,9 @@ package struct Replica: Sendable {
     var ticks = 0
     /// The latest reading of the node's monotonic clock.
     var clock = Instant.zero
+    /// The group's time of day in the latest turn: the node's, unless the log is ahead of that.
+    package private(set) var time = MachineTime.zero
+    var loggedTime = SlowClock()
 
     /// The output of the Raft node that this turn has not processed yet.
     var raftEffects = Effects()
@@ -273,14 +276,15 @@ package struct Replica: Sendable {
         into effects: inout ReplicaEffects
     ) {
         setClock(monotonicTime)
-        raft.timeOfDay = wallTime.millisecondsSince1970
-        followerReads.ownTime = wallTime
+        loggedTime.raise(to: machine.time, at: clock)
+        time = max(wallTime, loggedTime.time(at: clock))
+        raft.timeOfDay = time.millisecondsSince1970
         applyBudget = tuning.appliedPerTurnMax
         stepsBeforeTurn = machine.steps
         admission.weight = 0
         // This comes first, so that no further command is applied while much of it remains.
         if !machine.keyspace.isSettled { machine.settle(steps: tuning.stepsPerTurnMax) }
-        if stopReason == nil { runTurn(at: wallTime, &effects) }
+        if stopReason == nil { runTurn(at: time, &effects) }
         guard let stopReason else { return }
         // The replica's state cannot be trusted any more: discard this turn's output.
         raftEffects.removeAll()

@@ -3,16 +3,15 @@
 // Logged time never goes back and expiration is permanent. So if the host's clock were used
 // directly, a brief jump a month ahead would end every session.
 //
-// This clock has a target: normally the host's time. If a majority of the nodes agree on another
-// time at startup (`StartingClock`), that time is the target until the host's clock is corrected.
-// While the nodes disagree at startup, the target is the earliest of their times.
+// This clock has a target: the host's time, unless that differs from the last time on which most
+// hosts have agreed (`HostClocks`). While they disagree at startup, it is the earliest of theirs.
 //
 // At first the clock jumps to its target. It becomes steady once a majority agrees on the time, or
 // its node leads a group and so logs the time. From then on it converges gradually:
 //
 //   - If the target is ahead, the clock runs at double speed. It gains one second per second, so a
 //     wrong host clock ends sessions early by at most the duration of the fault.
-//   - If the target is behind, the clock stops until the target has caught up.
+//   - If the target is behind, the clock runs a little slower (`SlowClock`).
 //
 // The code is pure: clock readings are inputs.
 
@@ -22,19 +21,22 @@ import StateMachine
 
 /// A time of day that, once steady, neither goes back nor follows jumps of the host's clock.
 package struct SteadyClock {
-    /// Clocks that differ by less than this are considered to agree. The tolerance is far above
-    /// network delays, yet small compared with a session's lifetime.
+    /// Clocks that differ by less than this agree. It is far above network delays.
+    static let tolerance = Milliseconds.seconds(2)
+    /// The same if no majority is that close. It is small compared with a session's lifetime.
     package static let differenceMax = Milliseconds.seconds(60)
 
     package private(set) var time: MachineTime
     /// The time that this clock converges on, as of the last reading.
-    private var target: MachineTime
+    package private(set) var target: MachineTime
     /// The monotonic time of the last reading.
     private var readAt: Instant
-    private var startingClock = StartingClock()
-    /// The time that `startingClock` chose from the nodes' reports, and when. `nil` while the
-    /// target is the host's time.
+    private var hosts = HostClocks()
+    /// The time that `hosts` chose from the nodes' reports, and when.
     private var clusterTime: (time: MachineTime, at: Instant)?
+    private var slowest = SlowClock()
+    /// Whether the clock follows the other nodes' time instead of the host's.
+    package private(set) var isFollowingNodes = false
     /// Whether the clock no longer jumps.
     package private(set) var isSteady = false
 
@@ -45,33 +47,28 @@ package struct SteadyClock {
         readAt = now
     }
 
-    /// Whether the clock follows the other nodes' time instead of the host's.
-    package var isFollowingNodes: Bool { clusterTime != nil }
-
     /// Advances the clock to `now`, which is not before the last reading.
     package mutating func read(wall: MachineTime, at now: Instant) {
         let elapsed = now.milliseconds(since: readAt)
+        if isSteady { slowest.raise(to: time, at: readAt) }
         // The remainder of less than a millisecond counts in the next reading.
         readAt = readAt.advanced(by: elapsed * 1_000_000)
         target = targetTime(wall: wall, at: now)
+        isFollowingNodes = target.difference(from: wall) >= Self.tolerance
         guard isSteady else {
             time = target
             return
         }
         let limit = time.advanced(by: Milliseconds(2 * elapsed))
-        time = max(time, min(target, limit))
+        time = max(slowest.time(at: readAt), min(target, limit))
     }
 
-    /// Returns the time to follow. Switches back to the host's clock once that agrees with
-    /// `clusterTime`.
-    private mutating func targetTime(wall: MachineTime, at now: Instant) -> MachineTime {
+    private func targetTime(wall: MachineTime, at now: Instant) -> MachineTime {
         guard let clusterTime else { return wall }
         let elapsed = now.milliseconds(since: clusterTime.at)
         let target = clusterTime.time.advanced(by: Milliseconds(elapsed))
-        // Ignore the host's clock until this clock is steady: it could cause an arbitrary jump.
-        guard isSteady, target.difference(from: wall) < Self.differenceMax else { return target }
-        self.clusterTime = nil
-        return wall
+        // Ignore the host's clock until this clock is steady: it could cause a jump.
+        return isSteady && target.difference(from: wall) < Self.tolerance ? wall : target
     }
 
     /// Records that a peer's clock read `time` at `now`, when this host's read `wall`. `nodes` is
@@ -83,12 +80,15 @@ package struct SteadyClock {
         at now: Instant,
         nodes: Int
     ) {
-        let target = startingClock.receive(time, from: peer, own: wall, at: now, nodes: nodes)
+        let target = hosts.receive(time, from: peer, own: wall, at: now, nodes: nodes)
         // A single peer must not affect a clock that sessions already depend on.
-        guard let target, startingClock.isSettled || !isSteady else { return }
+        guard hosts.isAgreed || !isSteady else { return }
         clusterTime = (target, now)
-        guard startingClock.isSettled, !isSteady else { return }
+        isFollowingNodes = target.difference(from: wall) >= Self.tolerance
+        guard hosts.isAgreed, !isSteady else { return }
         self.time = target
+        self.target = target
+        readAt = max(readAt, now)
         isSteady = true
     }
 

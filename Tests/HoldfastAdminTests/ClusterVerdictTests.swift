@@ -70,6 +70,20 @@ struct ClusterVerdictTests {
         #expect(verdict.reasons == ["n2: \(MemoryWarning.slowed.text)"])
     }
 
+    @Test("the verdict names a clock that differs, and a logged time that is ahead")
+    func clocks() {
+        let lines = [
+            "clock_offset_seconds:9", "clock_offset_seconds:-10", "logged_time_ahead_seconds:99",
+        ]
+        let verdict = ClusterVerdict(status(lines.map { "1 2 " + $0 }))
+        #expect(verdict.level == .warning)
+        #expect(
+            verdict.reasons.map { $0.prefix(28) } == [
+                "n2: its clock is 10 s behind", "the cluster's time is 99 s a",
+            ]
+        )
+    }
+
     @Test("a node that its peers refuse is not up, and not counted, whatever it reports itself")
     func refused() {
         let status = status(["1 2 refuses_disks_of:3", "1 2 refuses_disks_of:3", "1 2"])

@@ -1,5 +1,6 @@
 // Tests the clock that ends sessions, while the host's clock is changed.
 
+import Bytes
 import Keyspace
 import RaftCore
 import StateMachine
@@ -41,8 +42,10 @@ struct SteadyClockTests {
         #expect(read(1_000, wall: 1_000) == 1_000)
         #expect(read(1_050, wall: Self.month) == 1_100)
         #expect(read(2_000, wall: Self.month) == 3_000)
-        #expect(read(2_050, wall: 2_050) == 3_000, "it stops")
-        #expect(read(4_000, wall: 4_000) == 4_000)
+        #expect(read(2_050, wall: 2_050) == 3_046, "it runs at 15/16")
+        for passed in 2_051..<10_000 as Range<UInt64> { _ = read(passed, wall: passed) }
+        #expect(read(10_000, wall: 10_000) == 10_500, "however often it is read")
+        #expect(read(20_000, wall: 20_000) == 20_000)
     }
 
     @Test("a corrected time is reached at twice the speed, and a logged one at once")
@@ -73,9 +76,9 @@ struct SteadyClockTests {
         #expect(read(1_000, wall: Self.month) == 2_000)
         #expect(read(3_000, wall: Self.month) == 4_000, "twice the speed would be 6,000")
         #expect(clock.isFollowingNodes)
-        #expect(read(5_000, wall: 5_500) == 5_500)
+        #expect(read(5_000, wall: 6_500) == 6_500)
         #expect(!clock.isFollowingNodes)
-        #expect(read(6_000, wall: Self.month) == 7_500, "from now on it follows the host's clock")
+        #expect(read(20_000, wall: Self.month) == 21_000, "and again at its next fault")
     }
 
     @Test("it does not jump to the nodes' time after its own was logged")
@@ -90,8 +93,35 @@ struct SteadyClockTests {
         clock = SteadyClock(startingAt: Self.time(0), Instant(5))
         report(1_000, from: 2, wall: 0, at: 0)
         #expect(read(500, wall: 500) == 500)
-        #expect(read(1_000, wall: Self.month) == 1_500)
+        #expect(read(1_000, wall: Self.month) == 1_000)
         #expect(read(2_000, wall: 2_000) == 2_000)
+    }
+
+    @Test("a host's clock that is set back counts only once most hosts have that time")
+    mutating func setBack() {
+        clock = SteadyClock(startingAt: Self.time(Self.month), Instant(5))
+        report(Self.month, from: 2, wall: Self.month, at: 0)
+        report(Self.month + 1_000, from: 2, wall: 1_000, at: 1_000)
+        #expect(read(16_000, wall: 16_000) == Self.month + 16_000)
+        report(16_000, from: 3, wall: 16_000, at: 16_000)
+        #expect(read(32_000, wall: 32_000) == Self.month + 31_000)
+    }
+
+    @Test("in a group whose log is a month ahead, timeouts elapse, and none early")
+    func logAhead() {
+        var group = Group()
+        let leader = group.elect()
+        let instant = group.clock(of: leader)
+        let wrong = group.now.advanced(by: Milliseconds(Self.month))
+        group.members[group.index(of: leader)].replica.loggedTime.raise(to: wrong, at: instant)
+        group.write(store("a"), at: leader)
+        group.members[group.index(of: leader)].replica.loggedTime = SlowClock()
+        group.write(login(1, life: .seconds(15)), at: leader)
+        for (seconds, isValid) in [(15, true), (2, false)] as [(UInt64, Bool)] {
+            group.advance(by: .seconds(seconds))
+            group.tickAll()
+            #expect((group[leader].machine.status(1) == .valid) == isValid)
+        }
     }
 
     @Test("until most nodes agree it uses the earliest time, even if the host's clock jumps")

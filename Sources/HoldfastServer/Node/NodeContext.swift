@@ -48,6 +48,8 @@ final class NodeContext: Sendable {
     let wasSlowed = Atomic(false)
     /// See `allocator_unused_bytes`.
     let unusedBytes = Atomic(0)
+    /// How far the host's clock is ahead of most others.
+    let clockOffsetSeconds = Atomic(0)
     let memoryWatch = NIOLockedValueBox(MemoryWatch())
     /// The memory of each application that has a limit, by its number.
     let applicationMemory = NIOLockedValueBox([Int](repeating: 0, count: ApplicationID.count))

@@ -85,6 +85,8 @@ final class Housekeeper {
         // The process may have been paused since the last turn; that is not a clock step.
         reactor.clock.read(wall: wall, at: MonotonicClock.now())
         let clock = reactor.clock
+        let offset = Int(wall.difference(from: clock.target).count / 1_000)
+        node.clockOffsetSeconds.store(wall < clock.target ? -offset : offset, ordering: .relaxed)
         let isSkewed = clock.time.difference(from: wall) >= SteadyClock.differenceMax
         defer { isClockSkewed = isSkewed }
         guard isSkewed, !isClockSkewed else { return }

@@ -99,6 +99,7 @@ extension Reactor {
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.memoryParts = group.replica.machine.memoryParts
         status.trimmedCount = group.replica.trimmedCount
+        status.secondsAhead = Int(group.replica.time.duration(since: clock.target).count / 1_000)
         status.logUse = group.replica.logUse
         status.events = group.replica.machine.eventCounts
         status.settledAt = raft.settledAt

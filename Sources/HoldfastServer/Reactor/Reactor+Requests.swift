@@ -152,7 +152,8 @@ extension Reactor: RequestHost {
     // MARK: Results
 
     /// Passes on a few lookups of a group, or one other answer. Returns `false` if it has none.
-    func answerNext(of group: LocalGroup, at time: MachineTime) -> Bool {
+    func answerNext(of group: LocalGroup, at nodeTime: MachineTime) -> Bool {
+        let time = max(nodeTime, group.replica.time)
         var count = 0
         while let lookup = group.requests.nextLookup(
             from: &group.replica,

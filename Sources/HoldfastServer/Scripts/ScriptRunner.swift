@@ -143,7 +143,7 @@ final class ScriptRunner {
         let evaluation = Evaluation(
             of: run.program,
             in: group.replica.machine.keyspace,
-            now: reactor.clock.time,
+            now: max(reactor.clock.time, group.replica.time),
             reader: reactor.view.reader
         ) {
             run.envelope != nil && (run.mustBeLogged || !$0.calls.isEmpty)

@@ -11,6 +11,7 @@ import Replica
 import Requests
 import Sealing
 import StateMachine
+import Synchronization
 import Transport
 
 extension NodeContext {
@@ -47,6 +48,8 @@ extension NodeContext {
         report.isPlaced = board.isPlaced
         let groups = board.snapshot()
         report.levels = (Int(groups[0].level.rawValue), Int(ClusterLevel.latest.rawValue))
+        report.clockOffsetSeconds = clockOffsetSeconds.load(ordering: .relaxed)
+        report.loggedSecondsAhead = groups.map(\.secondsAhead).max() ?? 0
         report.lastBackup = groups[0].lastBackup
         for status in groups { report.add(status) }
         let applications = users.applications

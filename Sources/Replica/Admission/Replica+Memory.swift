@@ -108,7 +108,7 @@ extension Replica {
                 for: short,
                 groupCount: tuning.groupCount,
                 tick: ticks,
-                now: followerReads.ownTime,
+                now: time,
                 in: machine
             )
         else { return }

@@ -1,4 +1,4 @@
-// Tests which time a node uses after its start, given its own and its peers' clocks.
+// Tests which time a node uses, given its own and its peers' clocks.
 
 import Keyspace
 import RaftCore
@@ -7,11 +7,11 @@ import Testing
 
 @testable import Replica
 
-@Suite("The time after a start")
-struct StartingClockTests {
+@Suite("The time of most hosts")
+struct HostClocksTests {
     private static let hour: Int64 = 3_600_000
 
-    private var clock = StartingClock()
+    private var clock = HostClocks()
 
     /// Returns the time `offset` milliseconds from now.
     private static func time(_ offset: Int64) -> MachineTime {
@@ -24,68 +24,70 @@ struct StartingClockTests {
         from peer: UInt64,
         own: Int64,
         nodes: Int = 3
-    ) -> Int64? {
-        clock.receive(
+    ) -> Int64 {
+        let time = clock.receive(
             Self.time(offset),
             from: NodeID(peer),
             own: Self.time(own),
             at: Instant(7),
             nodes: nodes
-        ).map { Int64($0.millisecondsSince1970) - 1_700_000_000_000 }
+        )
+        return Int64(time.millisecondsSince1970) - 1_700_000_000_000
     }
 
     @Test("a node with a right clock keeps it after the first peer that agrees")
     mutating func right() {
         #expect(report(20_000, from: 2, own: 0) == 0)
-        #expect(clock.isSettled)
-        #expect(report(-Self.hour, from: 3, own: 0) == nil, "later reports are ignored")
+        #expect(clock.isAgreed)
+        #expect(report(-Self.hour, from: 3, own: 0) == 0)
+        #expect(report(20_500, from: 3, own: 0) == 20_000, "two clocks that agree closely win")
     }
 
     @Test("the earlier time is used until a third node decides", arguments: [-1, 1] as [Int64])
     mutating func wrong(sign: Int64) {
         let own = sign * Self.hour
         #expect(report(0, from: 2, own: own) == min(0, own))
-        #expect(!clock.isSettled)
+        #expect(!clock.isAgreed)
         #expect(report(1_000, from: 3, own: own) == 0)
-        #expect(clock.isSettled)
+        #expect(clock.isAgreed)
     }
 
     @Test("one peer with a wrong clock is outvoted", arguments: [-1, 1] as [Int64])
     mutating func wrongPeer(sign: Int64) {
         #expect(report(sign * Self.hour, from: 2, own: 5) == min(5, sign * Self.hour))
         #expect(report(0, from: 3, own: 5) == 5)
-        #expect(clock.isSettled)
+        #expect(clock.isAgreed)
     }
 
     @Test("in a cluster of five, three nodes must agree, and each counts once")
     mutating func five() {
         for _ in 0..<5 { #expect(report(0, from: 2, own: Self.hour, nodes: 5) == 0) }
         #expect(report(0, from: 3, own: Self.hour, nodes: 5) == 0)
-        #expect(!clock.isSettled)
+        #expect(!clock.isAgreed)
         #expect(report(3, from: 4, own: Self.hour, nodes: 5) == 0)
-        #expect(clock.isSettled)
+        #expect(clock.isAgreed)
     }
 
     @Test("in a cluster of five, two nodes that are ahead change nothing")
     mutating func ahead() {
         #expect(report(Self.hour, from: 2, own: 0, nodes: 5) == 0)
         #expect(report(Self.hour, from: 3, own: 0, nodes: 5) == 0)
-        #expect(!clock.isSettled)
+        #expect(!clock.isAgreed)
     }
 
     @Test("a reported time advances with the elapsed time")
     mutating func passing() {
         _ = clock.receive(Self.time(0), from: NodeID(2), own: .zero, at: Instant(0), nodes: 3)
-        let later = Instant(UInt64(2 * Self.hour) * 1_000_000)
+        let later = Instant(50_000 * 1_000_000)
         let time = clock.receive(
-            Self.time(2 * Self.hour),
+            Self.time(50_000),
             from: NodeID(3),
             own: .zero,
             at: later,
             nodes: 3
         )
-        #expect(time == Self.time(2 * Self.hour))
-        #expect(clock.isSettled)
+        #expect(time == Self.time(50_000))
+        #expect(clock.isAgreed)
     }
 
     @Test("no time of a peer traps", arguments: [0, 1, UInt64.max])
@@ -99,7 +101,7 @@ struct StartingClockTests {
                 at: Instant(now),
                 nodes: 5
             )
-            #expect(right != nil)
+            #expect(right <= max(time, Self.time(0)))
         }
     }
 }
