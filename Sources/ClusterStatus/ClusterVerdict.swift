@@ -169,7 +169,8 @@ extension ClusterStatus {
         var warnings = members.filter { $0.clockOffsetSeconds.magnitude >= secondsMin }.map {
             let side = $0.clockOffsetSeconds > 0 ? "ahead of" : "behind"
             return
-                "\($0.name): its clock is \($0.clockOffsetSeconds.magnitude) s \(side) the others: correct it"
+                "\($0.name): its clock is \($0.clockOffsetSeconds.magnitude) s \(side) "
+                + "the others: correct it"
         }
         if let ahead = members.map(\.loggedSecondsAhead).max(), ahead >= secondsMin {
             warnings.append(

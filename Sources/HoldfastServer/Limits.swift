@@ -52,7 +52,7 @@ enum Limits {
     static let clientBytesDefault = 1024 * 1024 * 1024
     static let clientBytesMin = 128 * 1024 * 1024
     /// Ticks between two checks of the process's memory, and of the host's.
-    static let memoryCheckTicks = 10
+    static let memoryCheckTicks = 5
     static let hostMemoryTicks = 200
     /// What a connection holds is counted in these units, so that ordinary ones take no lock.
     static let uncountedBytes = 16 * 1024
@@ -197,7 +197,8 @@ enum Limits {
     /// Maximum snapshot bytes per reply to a backup; equal to `unsentReplyBytesMax`.
     static let backupChunkBytes = 1024 * 1024
     /// A larger state is freed before a received snapshot is loaded, which reads that file twice.
-    static let keptStateBytesMax = 16 * 1024 * 1024
+    /// And its snapshot takes too long to write in one step.
+    static let smallStateBytes = 16 * 1024 * 1024
     /// Maximum peer events that are remembered to suppress repeated log messages: two kinds per
     /// peer, with room to spare.
     static let reportsMax = 64

@@ -70,17 +70,7 @@ struct NodeInfo {
                 "connected_clients:\(report.clients.connected)",
                 "maxclients:\(report.clients.max)",
             ]
-        case "Memory":
-            let resident = report.residentBytes.map { ["used_memory_rss:\($0)"] } ?? []
-            let parts = node.board.memoryParts.map { "used_memory_\($0.name):\($0.bytes)" }
-            return [
-                "used_memory:\(report.memoryBytes)", "maxmemory:\(report.memoryBytesMax)",
-                "maxmemory_policy:noeviction", "used_memory_dataset:\(report.datasetBytes)",
-                "mem_clients_normal:\(report.clients.memoryBytes)",
-                "mem_backlog:\(node.backlog.load(ordering: .relaxed))",
-                "allocator_frag_bytes:\(node.unusedBytes.load(ordering: .relaxed))",
-                "total_system_memory:\(node.memoryWatch.withLockedValue(\.hostBytes))",
-            ] + resident + parts
+        case "Memory": return memoryLines(report)
         case "Persistence":
             let status = report.disk == .stalled || report.disk == .full ? "err" : "ok"
             return ["loading:0", "aof_enabled:1", "aof_last_write_status:\(status)"]
@@ -126,6 +116,19 @@ struct NodeInfo {
         case "Latencystats": return node.commandReports.map(\.latencyStatsLine)
         default: return []
         }
+    }
+
+    private func memoryLines(_ report: NodeReport) -> [String] {
+        let resident = report.residentBytes.map { ["used_memory_rss:\($0)"] } ?? []
+        let parts = node.board.memoryParts.map { "used_memory_\($0.name):\($0.bytes)" }
+        return [
+            "used_memory:\(report.memoryBytes)", "maxmemory:\(report.memoryBytesMax)",
+            "maxmemory_policy:noeviction", "used_memory_dataset:\(report.datasetBytes)",
+            "mem_clients_normal:\(report.clients.memoryBytes)",
+            "mem_backlog:\(node.backlog.load(ordering: .relaxed))",
+            "allocator_frag_bytes:\(node.unusedBytes.load(ordering: .relaxed))",
+            "total_system_memory:\(node.memoryWatch.withLockedValue(\.hostBytes))",
+        ] + resident + parts
     }
 }
 

@@ -9,13 +9,22 @@ struct HostMemory {
     var root = ""
 
     var bytes: Int {
-        let own = [RLIMIT_DATA, RLIMIT_AS].compactMap { resource -> Int? in
-            var limit = rlimit()
-            return getrlimit(__rlimit_resource_t(resource.rawValue), &limit) == 0
-                ? Int(exactly: limit.rlim_cur) : nil
-        }
         let physical = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
-        return (own + groupLimits).reduce(max(0, physical), min)
+        return groupLimits.reduce(max(0, physical), min)
+    }
+
+    /// What `ulimit -v` and `-d` leave. They also count mapped pages that are not resident.
+    var bytesWithinOwnLimits: Int {
+        [(RLIMIT_AS, 0), (RLIMIT_DATA, 5)].reduce(.max) { least, kind in
+            var limit = rlimit()
+            guard getrlimit(__rlimit_resource_t(kind.0.rawValue), &limit) == 0,
+                let bytes = Int(exactly: limit.rlim_cur)
+            else { return least }
+            let pages = lines("/proc/self/statm").flatMap { $0.split(separator: UInt8(ascii: " ")) }
+                .compactMap { Int(Self.text($0)) }
+            let unused = pages.count > 5 ? max(0, pages[kind.1] - pages[1]) : 0
+            return min(least, max(0, bytes - unused * sysconf(Int32(_SC_PAGESIZE))))
+        }
     }
 
     private var groupLimits: [Int] {

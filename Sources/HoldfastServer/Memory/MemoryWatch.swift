@@ -7,7 +7,9 @@ import RaftCore
 import Replica
 
 struct MemoryWatch: Sendable {
-    var hostBytes = HostMemory().bytes
+    var machineBytes = HostMemory().bytes
+    private var allowedBytes = Int.max
+    var hostBytes: Int { min(machineBytes, allowedBytes) }
     private(set) var warnings: [MemoryWarning] = []
     /// How long writes have waited for snapshots.
     private(set) var slowedMilliseconds = 0
@@ -51,6 +53,7 @@ struct MemoryWatch: Sendable {
     }
 
     mutating func check(limit: Int, data: Int = 0, _ logger: Logger) {
+        allowedBytes = HostMemory().bytesWithinOwnLimits
         check(
             limit: limit,
             data: data,

@@ -20,6 +20,7 @@ extension Reactor {
             isReachedElsewhere: group.hasFullVoter
         )
         limit.logRoom = logRoom
+        limit.isMachineFull = isMachineFull
         return limit
     }
 
@@ -36,6 +37,11 @@ extension Reactor {
             backlog: node.backlog.load(ordering: .relaxed),
             unwritten: node.snapshots.unwrittenBytes
         )
+        isMachineFull =
+            logRoom.isUsedUp
+            && ProcessStatistics.residentBytes ?? 0 > LogBudget.machineBytes(
+                forLimit: limits.memoryBytesMax
+            ) / 16 * 15
         if index == 0 { node.snapshots.isHurried.store(logRoom.isTight, ordering: .relaxed) }
         if groups.contains(where: { $0?.replica.inspect { $0.isSlowed } == true }) {
             node.wasSlowed.store(true, ordering: .relaxed)

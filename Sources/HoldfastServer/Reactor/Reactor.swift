@@ -71,6 +71,8 @@ final class Reactor: @unchecked Sendable {
     var scriptBrake = ScriptBrake()
     var messages = DeliveryQueue()
     var logBudget = LogBudget()
+    /// See `MemoryLimit.isMachineFull`.
+    var isMachineFull = false
     var defragmenter = Defragmenter()
     var longReads = LongReads()
     let topicChanges = TopicChanges()

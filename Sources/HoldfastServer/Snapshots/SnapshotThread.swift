@@ -63,13 +63,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     private var activeWrite: ActiveWrite?
     private var resealing: SnapshotResealing?
-    /// Limits how many snapshots are sent at once.
-    private var gate = StreamGate(
-        limit: Limits.snapshotStreamsMax,
-        timeout: Limits.snapshotStreamTimeout
-    )
-    /// The open files of the snapshots that are being sent to each group's followers.
-    private var streams: [GroupID: SnapshotStreams] = [:]
+    private var sender: SnapshotSender
     private var backups = BackupReaders()
     private var intake: SnapshotIntake
     /// Whether the next `sweep` must look for files to reseal and report the keys in use again.
@@ -84,6 +78,7 @@ final class SnapshotThread: @unchecked Sendable {
         self.space = space
         self.keys = keys
         self.logger = logger
+        sender = SnapshotSender(files: files, logger: logger)
         intake = SnapshotIntake(files: files, space: space, logger: logger)
         pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
@@ -118,7 +113,7 @@ final class SnapshotThread: @unchecked Sendable {
     /// Reads a chunk for a follower and reports `fetched`. Reports nothing if too many snapshots
     /// are being sent; Raft asks again later.
     func read(_ fetch: SnapshotFetch, of group: GroupID, for reactor: Reactor) {
-        perform { self.readForFollower(fetch, group, reactor) }
+        perform { self.sender.read(fetch, group, reactor) }
     }
 
     /// Reads a chunk for a backup. The result is `nil` if the file is gone or was replaced, or if
@@ -169,10 +164,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Ends the streams of a group that this node no longer leads.
     func closeStreams(of group: GroupID) {
-        perform {
-            self.streams[group] = nil
-            self.gate.closeAll(of: group)
-        }
+        perform { self.sender.closeStreams(of: group) }
     }
 
     /// Ends all work for a replica that is being dropped. Its memory is freed here, which takes
@@ -209,7 +201,7 @@ final class SnapshotThread: @unchecked Sendable {
         for reactor: Reactor
     ) {
         perform {
-            self.storeReceived(chunk, group, isLarge: bytes > Limits.keptStateBytesMax, reactor)
+            self.storeReceived(chunk, group, isLarge: bytes > Limits.smallStateBytes, reactor)
         }
     }
 
@@ -233,7 +225,7 @@ final class SnapshotThread: @unchecked Sendable {
         try await pool.runIfActive {
             self.activeWrite = nil
             self.resealing = nil
-            self.streams = [:]
+            self.sender.closeAll()
             self.backups = BackupReaders()
             self.intake.removeAll()
         }
@@ -259,6 +251,7 @@ final class SnapshotThread: @unchecked Sendable {
             if let next {
                 begin(next)
             } else if isWriting {
+                writeSmallSnapshot()
                 writeSection()
             } else if isResealing {
                 resealSection()
@@ -281,6 +274,20 @@ final class SnapshotThread: @unchecked Sendable {
         } catch {
             abandonOrExit(job, error)
         }
+    }
+
+    /// Lets a small snapshot interrupt a large one. A backup asks for one group after the other,
+    /// and would wait for a busy group's whole snapshot each time.
+    private func writeSmallSnapshot() {
+        let bytesMax = min(Limits.smallStateBytes, (activeWrite?.job.bytes ?? 0) / 8)
+        let small = state.withLockedValue { state in
+            state.writes.firstIndex { $0.bytes < bytesMax }.map { state.writes.remove(at: $0) }
+        }
+        guard let small else { return }
+        let large = activeWrite.take()
+        begin(small)
+        while activeWrite != nil { writeSection() }
+        activeWrite = large
     }
 
     private func writeSection() {
@@ -347,7 +354,7 @@ final class SnapshotThread: @unchecked Sendable {
     /// Called regularly.
     func sweep() {
         perform {
-            self.closeStalledStreams(at: MonotonicClock.now())
+            self.sender.closeStalledStreams(at: MonotonicClock.now())
             self.abandonStalledReceives(at: MonotonicClock.now())
             self.backups.closeStalled(at: MonotonicClock.now())
             // Files that failed may succeed by now.
@@ -446,43 +453,6 @@ final class SnapshotThread: @unchecked Sendable {
             keys.record(snapshots: nil)
             logger.error("the snapshots cannot be read", metadata: ["reason": "\(error)"])
         }
-    }
-
-    // MARK: Sending
-
-    private func closeStalledStreams(at now: Instant) {
-        for stream in gate.takeStalled(at: now) {
-            streams[stream.group]?.close(stream.follower)
-        }
-    }
-
-    private func readForFollower(_ fetch: SnapshotFetch, _ group: GroupID, _ reactor: Reactor) {
-        let now = MonotonicClock.now()
-        closeStalledStreams(at: now)
-        let stream = StreamGate.Stream(group: group, follower: fetch.follower)
-        let snapshot = fetch.mark.position
-        guard gate.admits(stream, snapshot, offset: fetch.offset, at: now) else {
-            // The stream may have been moved back to the queue, where it holds no open file.
-            streams[group]?.close(fetch.follower)
-            return
-        }
-        let chunk: FetchedChunk
-        do {
-            chunk = try streams[group, default: SnapshotStreams(files, of: group)].read(fetch)
-        } catch {
-            logger.error(
-                "cannot read a snapshot for a follower",
-                metadata: ["group": "\(group.rawValue)", "reason": "\(error)"]
-            )
-            chunk = .gone
-        }
-        switch chunk {
-        case .bytes(_, isLast: false): break
-        case .bytes(_, isLast: true), .gone:
-            gate.close(stream)
-            streams[group]?.close(fetch.follower)
-        }
-        reactor.notify(group) { $0.fetched(fetch, chunk) }
     }
 
     // MARK: Receiving

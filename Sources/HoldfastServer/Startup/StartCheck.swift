@@ -77,6 +77,8 @@ package struct StartCheck {
     ) async throws(StartError) -> String {
         let keys = try NodeKeys.read(configuration.atRest)
         HoldfastNode.warn(of: configuration, node, logger)
+        var memory = MemoryWatch()
+        memory.check(limit: configuration.limits.memoryBytesMax, logger)
         _ = try Encryption(of: node, in: configuration, atRest: keys.keys.ring, logger)
         let access = DirectoryAccess(directory)
         try access.require()

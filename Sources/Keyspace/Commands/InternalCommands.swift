@@ -41,9 +41,10 @@ enum InternalCommands {
         let own = call.scriptOwner.map { keyspace.loadedScripts(of: $0) }
         let count = own?.count ?? keyspace.databases[Int(call.database)].index.count
         guard count < KeyspaceLimits.loadedScripts else {
+            let verb = call.scriptOwner ?? 0 == 0 ? "send" : "ask an operator for"
             throw ErrorReply(
                 "ERR \(KeyspaceLimits.loadedScripts) scripts are loaded; pass what varies as "
-                    + "arguments, and send SCRIPT FLUSH"
+                    + "arguments, and \(verb) SCRIPT FLUSH"
             )
         }
         keyspace.store(call[2], in: entry, .clear)

@@ -12,6 +12,8 @@ package struct MemoryLimit: Equatable, Sendable {
     /// Whether the memory of another voter is full, so that nothing may be added.
     package var isReachedElsewhere: Bool
     package var logRoom = LogRoom.unlimited
+    /// Whether the process has nearly all memory of the machine that this limit needs.
+    package var isMachineFull = false
 
     package init(bytes: Int, usedByOthers: Int = 0, isReachedElsewhere: Bool = false) {
         self.isReachedElsewhere = isReachedElsewhere

@@ -8,7 +8,7 @@
 //     room, in quarters of the spare memory   consequence
 //     below 1                                 snapshots make no pauses
 //     below 0                                 leaders let writes wait, except small ones
-//     below -1                                small writes wait too, and followers fall behind
+//     below -1                                followers fall behind; then small writes wait too
 
 /// How much more the backlog may grow now.
 package struct LogRoom: Equatable, Sendable {
@@ -25,14 +25,18 @@ package struct LogRoom: Equatable, Sendable {
     package var isTight: Bool { bytes < quarter }
     package var isUsedUp: Bool { bytes <= 0 }
     var isOverrun: Bool { bytes < -quarter }
+    /// Leaves a margin for the entries of other leaders that this node has not applied yet.
+    var stopsSmallWrites: Bool { bytes < -quarter - 2 * Limits.reservedBytesMax }
 }
 
 package struct LogBudget: Sendable {
     /// `nil` without a limit on memory.
     private var spareBytes: Int?
+    /// In millionths of that, because the spare memory changes with the data.
     private var heldBack = 0
     private var unwritten = 0
 
+    private static let whole = 1_000_000
     /// For the program, its connections and its queues.
     private static let overheadBytes = 128 * 1024 * 1024
 
@@ -50,18 +54,20 @@ package struct LogBudget: Sendable {
         let spare =
             (Self.machineBytes(forLimit: limit) - Self.overheadBytes) / 5 * 4 - min(data, limit)
         if new == 0 {
-            heldBack = spare / 4
+            heldBack = Self.whole / 4
         } else if new > unwritten {
-            heldBack = max(0, min(spare / 2, spare - backlog))
+            heldBack = max(0, min(Self.whole / 2, (spare - backlog) * 1_000 / (spare / 1_000)))
         } else {
-            heldBack = Int(Double(heldBack) * (Double(new) / Double(unwritten)))
+            heldBack = heldBack * new / unwritten
         }
         spareBytes = spare
         unwritten = new
     }
 
     package func room(backlog: Int) -> LogRoom {
-        spareBytes.map { LogRoom(bytes: $0 - heldBack - backlog, quarter: $0 / 4) } ?? .unlimited
+        spareBytes.map {
+            LogRoom(bytes: $0 - $0 / 1_000 * heldBack / 1_000 - backlog, quarter: $0 / 4)
+        } ?? .unlimited
     }
 
     /// Returns the index of the group that should take a snapshot: if the logs together have a

@@ -150,8 +150,8 @@ struct MemoryRelief: Sendable {
         return Call.endingImport(into: largest.database).map(Command.call)
     }
 
-    /// A logout is never refused, and during an import it must leave a mark. Returns whether so many
-    /// more bytes of marks exceed the limit too far, so that the import must end instead.
+    /// A logout is never refused, and during an import it must leave a mark. Returns whether so
+    /// many more bytes of marks exceed the limit too far, so that the import must end instead.
     static func hasNoRoom(
         forMarks bytes: Int,
         in allowance: Allowance,

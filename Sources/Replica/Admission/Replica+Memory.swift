@@ -41,9 +41,13 @@ extension Replica {
         // A joining node can take no snapshot before the entry that adds it.
         guard memoryLimit?.logRoom.isOverrun == true,
             case .appendRequest(let append) = message.body,
-            !raft.membership(at: applied).members.isEmpty
+            !raft.membership(at: raft.commit).members.isEmpty
         else { return false }
-        return append.entries.contains { $0.payloadBytes > 0 }
+        // If the others cannot commit without this node, it continues while its machine has memory.
+        // It finds that out by pausing for two ticks in twenty.
+        let isDispensable = append.commit > raft.log.last.index || ticks % 20 < 2
+        return (isDispensable || memoryLimit?.isMachineFull == true)
+            && append.entries.contains { $0.payloadBytes > 0 }
     }
 
     private var reserved: Reservation {
@@ -65,6 +69,7 @@ extension Replica {
             node: node,
             logRoom: memoryLimit?.logRoom ?? .unlimited,
             reserved: reserved,
+            tick: ticks,
             overdueTick: ticks - backlogTicks,
             expiredTick: ticks - max(tuning.parkingTicks, backlogTicks),
             relieved: relief.relieved

@@ -26,10 +26,11 @@ struct WaitingWrites: Sendable {
     /// The writes up to this number were found unable to pass.
     private var examined = 0
     /// For the hashes of keys and clients, the number of the last such write that has them.
-    private var lastUses: [Int] = []
+    private var lastUses: [UInt32: Int] = [:]
+    /// The size of that after its last cleaning.
+    private var liveUses = 0
     private var passed = (tick: 0, bytes: 0)
 
-    private static let hashCount: UInt32 = 32_768
     /// A flood of small writes must not take all room from the others. Some hundred logins.
     private static let passedBytesPerTick = 128 * 1024
 
@@ -54,6 +55,7 @@ struct WaitingWrites: Sendable {
         writes[head].command = .time
         head += 1
         departed += 1
+        if departed == examined { (lastUses, liveUses) = ([:], 0) }
         guard head == writes.count || head > max(writes.count / 2, 1_024) else { return }
         writes.removeFirst(head)
         head = 0
@@ -74,17 +76,20 @@ struct WaitingWrites: Sendable {
     /// Moves the new small writes to the front. Returns `false` if none may pass.
     mutating func letSmallOnesPass(at tick: Int, in machine: borrowing StateMachine) -> Bool {
         guard ahead.isEmpty else { return false }
-        if lastUses.isEmpty { lastUses = Array(repeating: 0, count: Int(Self.hashCount)) }
+        if lastUses.count > 2 * liveUses {
+            lastUses = lastUses.filter { $0.value > departed }
+            liveUses = lastUses.count
+        }
         if passed.tick != tick { passed = (tick, 0) }
         examined = max(examined, departed)
         let new = Array(writes[(head + examined - departed)...])
         writes.removeLast(new.count)
         for var write in new {
             let footprint = write.command.footprint(in: machine)
-            let hashes = ((footprint ?? []) + [write.token.client]).map { Int($0 % Self.hashCount) }
+            let hashes = (footprint ?? []) + [write.token.client]
             write.isAhead =
                 write.bytes <= Limits.smallWriteBytes && passed.bytes < Self.passedBytesPerTick
-                && footprint != nil && hashes.allSatisfy { lastUses[$0] <= departed }
+                && footprint != nil && hashes.allSatisfy { lastUses[$0] ?? 0 <= departed }
             if write.isAhead {
                 passed.bytes += write.bytes + Limits.entryOverheadBytes
                 ahead.append(write)

@@ -1,4 +1,4 @@
-// Decides, just before a leader proposes a write, whether it fits. The first rule that objects wins:
+// Decides, before a leader proposes a write, whether it fits. The first rule that objects wins:
 //
 //     rule     the write waits while                      it is refused if
 //     log      the snapshots are behind (`LogBudget`)     it has waited for its whole time limit
@@ -48,6 +48,7 @@ struct WriteAdmission: Sendable {
         var node: Allowance?
         var logRoom = LogRoom.unlimited
         var reserved = Reservation()
+        var tick = 0
         /// Writes of these ticks, or earlier ones, have waited long, or for their time limit.
         var overdueTick = 0
         var expiredTick = 0
@@ -65,6 +66,8 @@ struct WriteAdmission: Sendable {
     var longQuote: Quote?
     /// The price of the current write in the applied state, once it was needed.
     private var quoted: Price?
+    /// The last write that had to wait. No time limit runs for a pipeline that makes progress.
+    private var lastAccepted: (client: UInt32, tick: Int) = (0, 0)
 
     var hasTime: Bool { weight < Limits.pricedWeightPerTurn }
 
@@ -84,6 +87,9 @@ struct WriteAdmission: Sendable {
         if let verdict = memoryRule(&write, worst.added, &own, machine) { return verdict }
         own.backlog = write.bytes + max(write.bytes, own.bytes)
         situation.reserved += own
+        if !write.isAhead, write.tick < situation.tick {
+            lastAccepted = (write.token.client, situation.tick)
+        }
         situation.logRoom.bytes -= own.backlog
         return .accept(own)
     }
@@ -92,8 +98,13 @@ struct WriteAdmission: Sendable {
 
     private func logRule(_ write: WaitingWrite) -> Verdict? {
         let room = situation.logRoom
-        guard write.isAhead ? room.isOverrun : room.isUsedUp, longQuote == nil else { return nil }
-        return write.tick <= situation.expiredTick ? .refuse(.refused(.slowDisk)) : .waitForSnapshot
+        guard write.isAhead ? room.stopsSmallWrites : room.isUsedUp, longQuote == nil else {
+            return nil
+        }
+        let start =
+            lastAccepted.client == write.token.client
+            ? max(write.tick, lastAccepted.tick) : write.tick
+        return start <= situation.expiredTick ? .refuse(.refused(.slowDisk)) : .waitForSnapshot
     }
 
     /// Reservations are upper bounds, and the leaders of other groups do not see them.

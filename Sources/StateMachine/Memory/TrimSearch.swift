@@ -34,8 +34,8 @@ package struct TrimSearch: Sendable {
             || sampleBytes >= Self.sampleFactor * bytes
     }
 
-    /// Returns `nil` if the search needs another step. `now` is the leader's clock: that of the state
-    /// stands still while all writes are refused.
+    /// Returns `nil` if the search needs another step. `now` is the leader's clock: that of the
+    /// state stands still while all writes are refused.
     package mutating func step(in machine: borrowing StateMachine, at now: MachineTime) -> Trim? {
         for _ in 0..<Self.recordsPerStep {
             guard visited < machine.records.slots, !isSampleFull else { return oldest(in: machine) }

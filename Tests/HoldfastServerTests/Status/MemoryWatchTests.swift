@@ -16,7 +16,7 @@ struct MemoryWatchTests {
     private mutating func warnings(limit: Int = 512, data: Int = 0, resident: Int = 0)
         -> [MemoryWarning]
     {
-        watch.hostBytes = 940 << 20
+        watch.machineBytes = 940 << 20
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         watch.check(
             limit: limit << 20,

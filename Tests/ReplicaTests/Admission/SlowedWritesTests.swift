@@ -68,7 +68,7 @@ struct SlowedWritesTests {
         group.tick(leader)
         #expect(send([store("b")], from: 2) == [nil])
         #expect(send([login(1)], from: 3) == [.applied])
-        group.setLogRoom(-2, at: leader)
+        group.setLogRoom(-3, at: leader)
         #expect(send([login(2)], from: 3) == [nil])
     }
 
@@ -89,18 +89,52 @@ struct SlowedWritesTests {
         #expect(!group[leader].machine.has("cart"))
     }
 
+    @Test("a pipeline that makes progress does not time out")
+    mutating func pipeline() {
+        let tokens = group.submit(
+            (0..<9).map { .write(store("\($0)", Self.value)) },
+            at: leader,
+            client: 1
+        )
+        for _ in 0..<3 {
+            group.tickAll(count: 20)
+            group.turn(leader) { replica, _ in replica.memoryLimit?.logRoom.bytes = 1 }
+            group.setLogRoom(0, at: leader)
+        }
+        #expect(group[leader].isSlowed)
+        resume()
+        #expect(group.answers.words(tokens).allSatisfy { $0 == .applied })
+    }
+
     @Test("a follower whose snapshots are far behind takes no entries, and delays no commit")
     mutating func follower() {
         let slow = group.followers(of: leader)[0]
         let term = group[leader].raft.term
         group.setLogRoom(-2, at: slow)
         resume()
-        #expect(group.answers.words(save) == [.applied])
-        group.tickAll(count: 50)
-        #expect(!group[slow].machine.has("cart"))
+        for number in 0..<50 {
+            #expect(send([store("\(number)")], from: 1) == [.applied])
+            group.tickAll()
+        }
+        #expect(!group[slow].machine.has("21"))
         group.setLogRoom(0, at: slow)
         group.rest()
-        #expect(group[slow].machine.has("cart"))
+        #expect(group[slow].machine.has("49"))
         #expect(group[slow].raft.term == term)
+    }
+
+    @Test(
+        "a follower that the majority needs continues until its machine is full",
+        arguments: [false, true]
+    )
+    mutating func neededFollower(isMachineFull: Bool) {
+        let followers = group.followers(of: leader)
+        group.crash(followers[0])
+        group.setLogRoom(-2, at: followers[1])
+        group.turn(followers[1]) { replica, _ in replica.memoryLimit?.isMachineFull = isMachineFull
+        }
+        resume()
+        group.tickAll(count: 8)
+        #expect(group.answers.words(save) == [isMachineFull ? nil : .applied])
     }
 }

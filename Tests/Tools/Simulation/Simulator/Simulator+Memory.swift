@@ -87,6 +87,6 @@ extension LogRoom {
     /// In each two seconds, the room is used up for 400 ms, and then overrun for 200.
     static func simulated(at now: UInt64, on node: NodeID) -> LogRoom {
         let step = (now / (200 * Time.millisecond) + 3 * node.rawValue) % 10
-        return step > 2 ? .unlimited : LogRoom(bytes: step == 2 ? -1_000 : 0, quarter: 500)
+        return step > 2 ? .unlimited : LogRoom(bytes: step == 2 ? -1 << 30 : 0, quarter: 500)
     }
 }
