@@ -7,7 +7,7 @@
 # kinds, from several clients at once.
 #
 # It fails if a node ends, if there is an election, if a node's resident memory reaches twice the limit, or if a turn of
-# a reactor takes more than 50 ms of processor time. It needs an optimized build, and takes about ten minutes.
+# a reactor takes more than 50 ms of processor time. It needs an optimized build.
 #
 #   --seed N      repeats the random requests (default: 1)
 #   --seconds N   how long they run (default: 60)
