@@ -119,6 +119,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of limits.max-memory; at 100 % it refuses logins"
 
+      - alert: HoldfastMachineMemoryLow
+        expr: process_resident_memory_bytes / holdfast_machine_memory_bytes > 0.9 or holdfast_memory_bytes / holdfast_machine_memory_bytes > 0.6
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is running out of its machine's memory, and may be killed"
+
+      - alert: HoldfastWritesSlowed
+        expr: rate(holdfast_writes_slowed_seconds_total[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes at {{ $labels.instance }} wait for snapshots {{ $value | humanizePercentage }} of the time"
+
       - alert: HoldfastAppNearlyFull
         expr: max by (job, app) (holdfast_app_memory_bytes / (holdfast_app_memory_limit_bytes > 0)) > 0.9
         for: 5m

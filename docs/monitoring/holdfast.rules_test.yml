@@ -130,6 +130,9 @@ tests:
       - {series: 'holdfast_disk_condition{condition="stalled", instance="n3"}', values: '0x22 1 _x10'}
       - {series: 'holdfast_group_term{group="4", instance="n1"}', values: '3+1x30'}
       - {series: 'holdfast_memory_bytes{instance="n1"}', values: '95x30'}
+      - {series: 'process_resident_memory_bytes{instance="n1"}', values: '190x30'}
+      - {series: 'holdfast_machine_memory_bytes{instance="n1"}', values: '200x30'}
+      - {series: 'holdfast_writes_slowed_seconds_total{instance="n1"}', values: '0+10x30'}
       - {series: 'holdfast_memory_limit_bytes{instance="n1"}', values: '100x30'}
       - {series: 'holdfast_app_memory_bytes{app="shop", instance="n1"}', values: '95x30'}
       - {series: 'holdfast_app_memory_limit_bytes{app="shop", instance="n1"}', values: '100x30'}
@@ -164,6 +167,8 @@ tests:
           - {labels: '{alertname="HoldfastDiskHangs"}', value: 1}
           - {labels: '{alertname="HoldfastManyElections"}', value: 1}
           - {labels: '{alertname="HoldfastMemoryNearlyFull"}', value: 1}
+          - {labels: '{alertname="HoldfastMachineMemoryLow"}', value: 1}
+          - {labels: '{alertname="HoldfastWritesSlowed"}', value: 1}
           - {labels: '{alertname="HoldfastAppNearlyFull"}', value: 1}
           - {labels: '{alertname="HoldfastClientsNearLimit"}', value: 1}
           - {labels: '{alertname="HoldfastSlowDisk"}', value: 1}
