@@ -27,8 +27,7 @@ struct ProcessStatistics {
 
     /// The memory of the process that is in RAM; `nil` if the kernel does not report it.
     static var residentBytes: Int? {
-        let pages = residentPages()
-        return pages > 0 ? pages * Int(sysconf(Int32(_SC_PAGESIZE))) : nil
+        memoryFigures.dropFirst().first
     }
 
     private static func count(_ path: String) -> Int {
@@ -40,15 +39,15 @@ struct ProcessStatistics {
         return max(0, count - 3)
     }
 
-    /// The second number of /proc/self/statm.
-    private static func residentPages() -> Int {
+    /// The numbers of /proc/self/statm, in bytes.
+    static var memoryFigures: [Int] {
         let file = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return 0 }
+        guard file >= 0 else { return [] }
         defer { close(file) }
         var bytes = [UInt8](repeating: 0, count: 128)
         let count = Glibc.read(file, &bytes, bytes.count)
         let text = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
-        let fields = text.split(separator: " ")
-        return fields.count > 1 ? Int(fields[1]) ?? 0 : 0
+        let page = sysconf(Int32(_SC_PAGESIZE))
+        return text.split(separator: " ").compactMap { Int($0) }.map { $0 * page }
     }
 }

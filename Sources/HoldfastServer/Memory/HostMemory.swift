@@ -20,10 +20,9 @@ struct HostMemory {
             guard getrlimit(__rlimit_resource_t(kind.0.rawValue), &limit) == 0,
                 let bytes = Int(exactly: limit.rlim_cur)
             else { return least }
-            let pages = lines("/proc/self/statm").flatMap { $0.split(separator: UInt8(ascii: " ")) }
-                .compactMap { Int(Self.text($0)) }
-            let unused = pages.count > 5 ? max(0, pages[kind.1] - pages[1]) : 0
-            return min(least, max(0, bytes - unused * sysconf(Int32(_SC_PAGESIZE))))
+            let figures = ProcessStatistics.memoryFigures
+            let unused = figures.count > 5 ? max(0, figures[kind.1] - figures[1]) : 0
+            return min(least, max(0, bytes - unused))
         }
     }
 

@@ -21,7 +21,7 @@ enum InternalCommands {
         .init(
             "SCRIPT.OF key text owner",
             "Does the same, and counts the script for the application with this one-byte number.",
-            [.grows],
+            [.grows, .namesOwner],
             level: .wholeShares,
             price: .store() + Tariff { _, _ in Price(steps: 2 * Steps.record) },
             write: load
@@ -61,7 +61,7 @@ enum InternalCommands {
 extension Call {
     /// The number of the application that loads a script.
     package var scriptOwner: UInt8? {
-        database == Database.scripts && command.name == "script.of" ? self[3].first : nil
+        command.flags.contains(.namesOwner) ? self[count - 1].first : nil
     }
 }
 

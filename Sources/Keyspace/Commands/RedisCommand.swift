@@ -37,6 +37,10 @@ package final class RedisCommand: Sendable {
         package static var imports: Flags { Flags(rawValue: 256) }
         /// Returns a cursor into an index, whose order differs between nodes.
         package static var scans: Flags { Flags(rawValue: 512) }
+        /// Its last argument is the number of the application for which it counts.
+        package static var namesOwner: Flags { Flags(rawValue: 1_024) }
+        /// With its options it can take a lock (`Call.takesLock`).
+        package static var locks: Flags { Flags(rawValue: 2_048) }
     }
 
     /// What the client's node does, if the command is other than one step with the group's reply.

@@ -29,7 +29,7 @@ enum Strings {
         .init(
             "SET key value [NX|XX] [GET] [\(expiry)|KEEPTTL]",
             "Sets the value of a key, optionally with an expiry or a condition.",
-            [.grows],
+            [.grows, .locks],
             price: .oldValueIfAsked + .store(),
             write: set
         ),
@@ -372,5 +372,15 @@ extension SetValue {
             return true
         }
         expiry = change ?? .clear
+    }
+}
+
+extension Call {
+    /// Whether it creates a small key for at most an hour, as middlewares do to lock a session.
+    package var takesLock: Bool {
+        guard command.flags.contains(.locks), byteCount <= 512, let set = try? SetValue(self),
+            set.condition == .ifAbsent, case .to(.after(let time)) = set.expiry
+        else { return false }
+        return time <= .seconds(3_600)
     }
 }

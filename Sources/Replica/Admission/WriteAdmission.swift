@@ -154,10 +154,14 @@ struct WriteAdmission: Sendable {
         _ machine: borrowing StateMachine
     ) -> Verdict? {
         guard !quotas.isEmpty, worst > 0, !write.isShortScript,
-            let quota = machine.quota(of: write.command, among: quotas)
+            var quota = machine.quota(of: write.command, among: quotas)
         else { return nil }
-        let share = Allowance(quota, in: machine)
-        if share.isShort { hasMetShortShare = true }
+        var share = Allowance(quota, in: machine)
+        if share.isShort {
+            hasMetShortShare = true
+            quota.bytes = min(Quota.bytesMax, quota.bytes + write.lockRoom(beyond: share))
+            share = Allowance(quota, in: machine)
+        }
         let isRelieved = isBeingRelieved(share, for: write)
         let room = max(0, share.room - (isRelieved ? situation.reserved.backlog : 0))
         if worst > room, quote(write.command, machine).added > room {
@@ -179,7 +183,7 @@ struct WriteAdmission: Sendable {
         let room = node.room - situation.reserved.bytes
         let expected = max(0, quote(write.command, machine).added)
         let overdraft = room > 0 || write.isShortScript ? Limits.overdraftBytes : 0
-        guard expected <= max(0, room + overdraft) else {
+        guard expected <= max(0, room + max(overdraft, write.lockRoom(beyond: node))) else {
             return isBeingRelieved(node, for: write) ? .wait : .refuse(.noMemory)
         }
         own.bytes = min(worst, expected + slack(node), Price.budget.added)
@@ -254,6 +258,13 @@ extension WaitingWrite {
     fileprivate var isShortScript: Bool {
         guard case .call(let call) = command.unwrapped else { return false }
         return call.database == Database.scripts && bytes <= Limits.smallWriteBytes
+    }
+
+    /// How far the write may exceed a limit as a lock. A middleware that cannot lock a session
+    /// cannot open it, and so cannot log its user out.
+    fileprivate func lockRoom(beyond allowance: Allowance) -> Int {
+        guard case .call(let call) = command.unwrapped, call.takesLock else { return 0 }
+        return allowance.headroom + 2 * Limits.overdraftBytes
     }
 }
 
