@@ -136,7 +136,11 @@ extension Reactor {
         let total = node.clientMemory.withLockedValue(\.bytes)
         areClientsShortOfMemory = total > limits.clientBytesMax / 2
         serve(largeRequests.takeWaiting())
-        guard index == 0, limits.memoryBytesMax > 0, total > limits.clientBytesKept,
+        if index == 0 { fitClientsIntoMachine(total) }
+    }
+
+    private func fitClientsIntoMachine(_ total: Int) {
+        guard limits.memoryBytesMax > 0, total > limits.clientBytesKept,
             let resident = ProcessStatistics.residentBytes
         else { return }
         let data = node.memoryUse.load(ordering: .relaxed)
@@ -147,11 +151,13 @@ extension Reactor {
     /// Records what a client holds, and closes the largest clients if all hold too much.
     func record(_ bytes: Int, heldBy client: ClientID) {
         let limit = limits.clientBytesMax
-        let (evicted, total) = node.clientMemory.withLockedValue {
-            ($0.record(bytes, of: client, limit: limit), $0.bytes)
+        let (before, evicted, total) = node.clientMemory.withLockedValue {
+            ($0.bytes, $0.record(bytes, of: client, limit: limit), $0.bytes)
         }
         areClientsShortOfMemory = total > limit / 2
         evict(evicted, limit: limit)
+        // A reply from another node can grow by dozens of MiB within one tick.
+        if total >> 22 > before >> 22 { fitClientsIntoMachine(total) }
     }
 
     private func evict(_ clients: [ClientID], limit: Int) {
