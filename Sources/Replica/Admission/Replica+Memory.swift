@@ -78,7 +78,10 @@ extension Replica {
         while bytes < Limits.pricedBytesPerPass, admission.hasTime,
             var write = proposals.waiting.first
         {
-            switch admission.decide(&write, in: machine) {
+            // The disk may have filled up while the write waited.
+            let hasSpace = space.admits(write.command)
+            if !hasSpace { admission.longQuote = nil }
+            switch hasSpace ? admission.decide(&write, in: machine) : .refuse(.noSpace) {
             case .undecided: return
             case .wait: return proposals.pause = .commit
             case .waitForSnapshot:
