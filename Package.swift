@@ -20,11 +20,12 @@ let packages: [(repository: String, from: Version, products: String)] = [
 
 /// The import graph: each module with all that it may import, which `scripts/tidy.py` checks. A
 /// module imports only those above it. Names in lower case are programs, and `Name?` depends on the
-/// trait of that name. The first ten have no clock, socket or disk.
+/// trait of that name. The first eleven have no clock, socket or disk.
 let product = """
     Bytes: CChecksum
     RaftCore:
-    PeerWire: Bytes RaftCore NIOCore
+    Fitness: RaftCore
+    PeerWire: Bytes Fitness RaftCore NIOCore
     HoldfastWire: Bytes NIOCore
     Keyspace: Bytes HoldfastWire
     StateMachine: Bytes HoldfastWire Keyspace
@@ -46,12 +47,12 @@ let product = """
     HoldfastTLS: Bytes NIOCore NIOSSL
     Transport: ClusterConfig HoldfastLookup HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
-    ClusterStatus: Bytes ClusterConfig HoldfastLookup HoldfastTLS HoldfastWire NodeBasics RaftCore \
-        Sealing Transport NIOCore NIOPosix
-    HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands HoldfastWire Keyspace \
-        LogStore NodeBasics NodeData PeerWire RaftCore Replica Requests Routing Scripting Sealing \
-        Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix \
-        ServiceLifecycle
+    ClusterStatus: Bytes ClusterConfig Fitness HoldfastLookup HoldfastTLS HoldfastWire NodeBasics \
+        RaftCore Sealing Transport NIOCore NIOPosix
+    HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands Fitness HoldfastWire \
+        Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Replica Requests Routing Scripting \
+        Sealing Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore \
+        NIOPosix ServiceLifecycle
     holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 
@@ -67,16 +68,16 @@ let product = """
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastLookup HoldfastTLS \
         HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing \
         StateMachine Transport Crypto NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
-    holdfast: Bytes ClusterConfig ClusterStatus Commands HoldfastAdmin HoldfastClient HoldfastWire \
-        LogStore NodeBasics RaftCore Routing Sealing Secrets StateMachine Transport ArgumentParser \
-        Logging UnixSignals
+    holdfast: Bytes ClusterConfig ClusterStatus Commands Fitness HoldfastAdmin HoldfastClient \
+        HoldfastWire LogStore NodeBasics RaftCore Routing Sealing Secrets StateMachine Transport \
+        ArgumentParser Logging UnixSignals
     """
 
 /// What tests and scripts use, in Tests/Tools.
 let tools = """
     Checkers:
-    Simulation: Bytes Checkers Commands HoldfastWire Keyspace PeerWire RaftCore Replica Requests \
-        Routing StateMachine NIOCore
+    Simulation: Bytes Checkers Commands Fitness HoldfastWire Keyspace PeerWire RaftCore Replica \
+        Requests Routing StateMachine NIOCore
     simulate: Simulation ArgumentParser
     check-history: Checkers ArgumentParser
     chaos-client: HoldfastClient Logging
@@ -89,6 +90,7 @@ let tests = """
     TestConditions:
     BytesTests: Bytes TestKit
     RaftCoreTests: RaftCore TestConditions TestKit
+    FitnessTests: Fitness
     PeerWireTests: PeerWire
     HoldfastWireTests: HoldfastWire RaftCore
     KeyspaceTests: Keyspace TestConditions TestKit
@@ -182,8 +184,8 @@ if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
 // they use: `scripts/mutate` builds them once for each mutation.
 if Context.environment["HOLDFAST_PURE"] == "1" {
     keepOnly(
-        "simulate check-history BytesTests KeyspaceTests PeerWireTests RaftCoreTests ReplicaTests "
-            + "RequestsTests RoutingTests StateMachineTests"
+        "simulate check-history BytesTests FitnessTests KeyspaceTests PeerWireTests RaftCoreTests "
+            + "ReplicaTests RequestsTests RoutingTests StateMachineTests"
     )
     package.traits = []
     package.dependencies = zip(package.dependencies, packages).compactMap { dependency, known in

@@ -31,7 +31,7 @@ MORE_IMPORTS = {
     "HoldfastLookup": {"Dispatch"},
 }
 WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire", "Secrets"}
-PURE = {"Bytes", "RaftCore", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "Checkers", "Simulation"}
+PURE = {"Bytes", "RaftCore", "Fitness", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "Checkers", "Simulation"}
 # word -> what to use instead, in pure modules
 PURE_BANNED = {
     r"\bDate\(\)": "the time that the input carries",

@@ -81,6 +81,8 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var dataDirectory: String?
     /// Names the nodes that may fail together. A group has at most one replica among them.
     package var zone: String?
+    /// Whether the node leads a group only if no other voter is fit for it.
+    package var leadsLast = false
     /// Whether the node, on a new directory, waits to be added to a running cluster.
     package var joins = false
 

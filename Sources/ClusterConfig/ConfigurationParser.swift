@@ -469,6 +469,11 @@ extension ClusterConfiguration {
         )
         node.sentinelPort = try item.number("sentinel-port", in: ports)
         node.zone = try item.word("zone")
+        switch try item.text("leads")?.lowercased() ?? "normally" {
+        case "normally": break
+        case "last": node.leadsLast = true
+        case let other: throw item.error("leads", "must be 'normally' or 'last', not '\(other)'")
+        }
         switch try item.text("join") ?? "false" {
         case "true", "True", "TRUE", "on", "yes": node.joins = true
         case "false", "False", "FALSE", "off", "no": break

@@ -26,6 +26,7 @@ extension NodeConfiguration {
         address.sentinelPort = nil
         address.joins = false
         address.zone = nil
+        address.leadsLast = false
         return address
     }
 

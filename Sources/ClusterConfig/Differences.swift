@@ -89,6 +89,7 @@ extension ClusterConfiguration {
             set(prefix + "sentinel-port", node.sentinelPort)
             set(prefix + "zone", node.zone)
             guard node.name == name else { continue }
+            set(prefix + "leads", node.leadsLast ? "last" : nil)
             set(prefix + "listen", node.listen)
             set(prefix + "data", node.dataDirectory)
         }

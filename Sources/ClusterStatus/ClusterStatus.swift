@@ -3,6 +3,7 @@
 // error.
 
 package import ClusterConfig
+import Fitness
 import HoldfastWire
 import NodeBasics
 import RaftCore
@@ -165,6 +166,15 @@ package struct ClusterStatus: Sendable {
         return found
     }
 
+    /// Returns one end of each bad link between the nodes that remain: a majority cannot rely on
+    /// both.
+    package func endsOfBadLinks(without gone: [UInt64] = []) -> [UInt64] {
+        let rest = nodes.filter { !gone.contains($0.id) }
+        return rest.flatMap { node in
+            rest.filter { node.badLinks.contains($0.name) }.map { max($0.id, node.id) }
+        }
+    }
+
     /// Whether every group has a leader, and all of its known members answer and know the leader.
     package var isReady: Bool { notReadyReasons.isEmpty }
 
@@ -269,6 +279,10 @@ extension NodeReport {
         if repairing > 0 { parts.append("repairs its log: does not vote in \(repairing) groups") }
         if isMemoryFull { parts.append("its memory is full: it accepts no new data") }
         if let problem = disk.problem { parts.append(problem) }
+        if let ailment { parts.append("unfit to lead, because \(ailment.text)") }
+        if !badLinks.isEmpty {
+            parts.append("has a bad link to \(badLinks.joined(separator: ", "))")
+        }
         return parts.isEmpty ? "up" : parts.joined(separator: "; ")
     }
 }

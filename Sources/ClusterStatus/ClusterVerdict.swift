@@ -86,12 +86,14 @@ package struct ClusterVerdict: Sendable {
 private struct GroupHealth {
     private let number: Int
     private let nodes: [NodeReport]
+    private let endsOfBadLinks: [UInt64]
     private let leader: NodeReport?
     private let view: NodeReport.Group?
 
     init(_ number: Int, _ status: ClusterStatus) {
         self.number = number
         nodes = status.nodes.filter { $0.problem == nil && number < $0.groups.count }
+        endsOfBadLinks = status.endsOfBadLinks()
         leader = status.leader(of: number)
         view = status.view(of: number)
     }
@@ -112,7 +114,7 @@ private struct GroupHealth {
     }
 
     /// How many more voters may fail.
-    var spareVoters: Int { spare(among: working) }
+    var spareVoters: Int { spare(among: working.filter { !endsOfBadLinks.contains($0.id) }) }
 
     /// The nodes that know the leader, and can vote and store entries.
     private var working: [NodeReport] {

@@ -3,6 +3,7 @@
 // does not send keep their defaults.
 
 package import ClusterConfig
+package import Fitness
 import HoldfastWire
 import RaftCore
 
@@ -29,6 +30,11 @@ package struct NodeReport: Sendable {
     package var clockOffsetSeconds = 0
     package var loggedSecondsAhead = 0
 
+    package var ailment: Ailment?
+    /// The names of the peers to which the node has a bad link.
+    package var badLinks: [String] = []
+    /// Whether the node leads only if it must, for one of these reasons or by its configuration.
+    package var leadsLast = false
     package var clients = Clients()
     /// Memory used by sessions and values.
     package var memoryBytes = 0
@@ -215,6 +221,9 @@ extension NodeReport {
         if loggedSecondsAhead > 0 {
             lines.append("logged_time_ahead_seconds:\(loggedSecondsAhead)")
         }
+        if let ailment { lines.append("unfit:\(ailment.name)") }
+        if !badLinks.isEmpty { lines.append("bad_links:\(badLinks.joined(separator: ","))") }
+        if leadsLast { lines.append("leads_last:1") }
         if isStopping { lines.append("stopping:1") }
         if isAwaitingUsers { lines.append("awaiting_users:1") }
         if hasLeft { lines.append("removed:1") }
@@ -273,6 +282,9 @@ extension NodeReport {
         certificateSeconds = info["tls_cert_expires_in_seconds"].flatMap { Int64($0) }
         refuses = (info["refuses_disks_of"] ?? "").split(separator: ",").compactMap { UInt64($0) }
         waitsFor = (info["waits_for"] ?? "").split(separator: ",").map(String.init)
+        ailment = Ailment.allCases.first { $0.name == info["unfit"] }
+        badLinks = (info["bad_links"] ?? "").split(separator: ",").map(String.init)
+        leadsLast = info["leads_last"] == "1"
         isStopping = info["stopping"] == "1"
         isAwaitingUsers = info["awaiting_users"] == "1"
         hasLeft = info["removed"] == "1"

@@ -2,6 +2,7 @@
 // dashboard.
 
 package import Bytes
+import Fitness
 
 extension NodeReport {
     package var json: JSON {
@@ -21,7 +22,8 @@ extension NodeReport {
             "clients": .number(clients.connected), "clientsMax": .number(clients.max),
             "clientsRefused": .number(clients.refused), "repairing": .number(repairing),
             "restored": .text(origin), "sessions": .number(sessions), "values": .number(values),
-            "lastBackupSeconds": .number(lastBackup),
+            "lastBackupSeconds": .number(lastBackup), "unfit": .text(ailment?.name),
+            "badLinks": .list(badLinks.map { .text($0) }),
             "residentBytes": residentBytes.map { .number($0) } ?? .null,
             "roundTripMicroseconds": Self.json(roundTrips.map { ("\($0.key)", $0.value) }),
         ]

@@ -1,6 +1,7 @@
 // Sends one command, retrying as CallProgress decides. The command is encoded once, so every
 // attempt sends the same bytes.
 
+import HoldfastLookup
 package import HoldfastWire
 import NIOCore
 
@@ -66,7 +67,8 @@ extension HoldfastClient {
                     failure,
                     at: node.address,
                     now: .now(),
-                    jitter: .random(in: 0..<1_024)
+                    jitter: .random(in: 0..<1_024),
+                    isUnresolved: AddressBook.shared.isUnresolved(node.address.host)
                 )
             }
             switch action {

@@ -74,6 +74,11 @@ package final class AddressBook: Sendable {
         return promise.futureResult.always { _ in timer.cancel() }
     }
 
+    /// Whether the name was asked for, and has had no address so far.
+    package func isUnresolved(_ host: String) -> Bool {
+        names.withLockedValue { $0[host]?.addresses.isEmpty == true }
+    }
+
     private func lookUp(_ host: String) {
         let start = NIODeadline.now()
         var found: [SocketAddress] = []

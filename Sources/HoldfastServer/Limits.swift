@@ -207,6 +207,8 @@ enum Limits {
 
     /// Ticks between periodic `Notice` frames to a peer: a few seconds.
     static let noticeTicks = 100
+    /// Ticks between updates of the `StatusBoard`.
+    static let publishTicks = 5
     /// Microseconds before startup retries a failed read: a network disk may be briefly
     /// unavailable.
     static let rereadDelay: UInt32 = 1_000_000

@@ -26,8 +26,10 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     case v3 = 3
     /// Adds the ports of the sender to its notices.
     case v4 = 4
+    /// Adds vitals.
+    case v5 = 5
 
-    package static let latest = CodecVersion.v4
+    package static let latest = CodecVersion.v5
 
     package static func < (left: CodecVersion, right: CodecVersion) -> Bool {
         left.rawValue < right.rawValue

@@ -2,8 +2,9 @@
 //
 //      4 bytes   length of what follows the checksum
 //      4 bytes   CRC-32C of what follows
-//      1 byte    codec version: 1 to 4
-//      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (from 2)
+//      1 byte    codec version: 1 to 5
+//      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (from 2),
+//                vitals (from 5)
 //     16 bytes   cluster id
 //      ...       body, depending on the kind
 //
@@ -20,6 +21,8 @@
 //                  and from version 4: cluster port:2 | standalone port:2 | peer port:2 |
 //                  count | bytes of applications
 //       lead       group | term | level:1 | excluded at (index, 0 for not) | count | events
+//     vitals       from | to | process:8 | standing:1 | ailment:1 (0 for none) | stalled | disk |
+//                  write | count | complaints | count | doubts | count | suspects
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
 // node ids, so a node can detect a misdirected frame. A message frame is for one group, a
@@ -27,6 +30,7 @@
 // be decoded, the receiver reads nothing more from that connection.
 
 package import Bytes
+package import Fitness
 package import RaftCore
 
 /// The content of a frame.
@@ -35,6 +39,7 @@ package enum Frame: Hashable, Sendable {
     case message(GroupID, Message)
     case heartbeats(Heartbeats)
     indirect case notice(Notice)
+    indirect case vitals(Vitals, from: NodeID, to: NodeID)
 }
 
 /// A node's status report to a peer. The peer uses it to decide which node should lead and, at

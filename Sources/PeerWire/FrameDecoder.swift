@@ -3,6 +3,7 @@
 // a hello). After an error, the caller must not decode more bytes of that connection.
 
 package import Bytes
+import Fitness
 package import NIOCore
 package import RaftCore
 
@@ -85,9 +86,32 @@ package struct FrameDecoder: Sendable {
             frame = .heartbeats(try readHeartbeats(&reader, version))
         case .notice:
             frame = .notice(try readNotice(&reader, version))
+        case .vitals:
+            let (from, to) = (NodeID(try reader.readVarint()), NodeID(try reader.readVarint()))
+            frame = .vitals(try readVitals(&reader), from: from, to: to)
         }
         try reader.expectEnd()
         return frame
+    }
+
+    private func readVitals(_ reader: inout ByteReader) throws(DecodeError) -> Vitals {
+        var vitals = Vitals()
+        vitals.process = try reader.readUInt64()
+        let (standing, ailment) = (try reader.readUInt8(), try reader.readUInt8())
+        vitals.ailment = Ailment(rawValue: ailment)
+        guard let known = Standing(rawValue: standing), vitals.ailment != nil || ailment == 0 else {
+            throw .invalid("unknown standing or ailment")
+        }
+        vitals.standing = known
+        vitals.stalledMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
+        vitals.diskMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
+        vitals.writeMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
+        for nodes in [\Vitals.complaints, \.doubts, \.suspects] {
+            for _ in 0..<(try reader.readCount(limit: Limits.knownPeersMax)) {
+                vitals[keyPath: nodes].append(NodeID(try reader.readVarint()))
+            }
+        }
+        return vitals
     }
 
     private func readNotice(

@@ -13,6 +13,7 @@
 // still sent first. The windows of RaftCore and of the link limit it.)
 
 import Bytes
+package import Fitness
 package import NIOCore
 package import RaftCore
 
@@ -124,6 +125,31 @@ package struct FrameEncoder: Sendable {
         }
         finish(into: &buffer)
         return .written
+    }
+
+    /// Appends the frame of `vitals` to `buffer`, if the peer's version supports them.
+    package mutating func encode(
+        _ vitals: Vitals,
+        from: NodeID,
+        to: NodeID,
+        into buffer: inout ByteBuffer
+    ) {
+        guard version >= .v5 else { return }
+        begin(.vitals, version)
+        scratch.write(cluster)
+        scratch.writeVarint(from.rawValue)
+        scratch.writeVarint(to.rawValue)
+        scratch.write(vitals.process)
+        scratch.write(vitals.standing.rawValue)
+        scratch.write(vitals.ailment?.rawValue ?? 0)
+        scratch.writeCount(vitals.stalledMilliseconds)
+        scratch.writeCount(vitals.diskMilliseconds)
+        scratch.writeCount(vitals.writeMilliseconds)
+        for nodes in [vitals.complaints, vitals.doubts, vitals.suspects] {
+            scratch.writeCount(nodes.count)
+            for node in nodes { scratch.writeVarint(node.rawValue) }
+        }
+        finish(into: &buffer)
     }
 
     /// Appends any deferred heartbeats to `urgent`, which must be sent before the turn's other

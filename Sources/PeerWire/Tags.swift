@@ -9,12 +9,14 @@ enum FrameKind: UInt8 {
     case message = 2
     case heartbeats = 3
     case notice = 4
+    case vitals = 5
 
     func isKnown(in version: CodecVersion) -> Bool {
         switch self {
         case .hello: version == .v1
         case .message: true
         case .heartbeats, .notice: version >= .v2
+        case .vitals: version >= .v5
         }
     }
 }

@@ -11,7 +11,7 @@ extension RaftNode {
         case .leader:
             tickLeader(&effects)
         case .follower, .preCandidate, .candidate:
-            if electionElapsed >= electionTimeout { electionTimedOut(&effects) }
+            if electionElapsed >= electionTimeout + electionDelay { electionTimedOut(&effects) }
             checkForLoss(&effects)
             requestRepair(&effects)
             forgetOldPreVote()
@@ -19,6 +19,12 @@ extension RaftNode {
         // Time spent waiting for free space does not count toward a disk stall.
         if durability.inFlight != nil, !isDiskFull { durability.ticksInFlight += 1 }
         snapshotBudget = configuration.limits.snapshotBytesPerTickMax
+    }
+
+    private var electionDelay: Int {
+        let isVoting = leader == nil && log.last.term < term && role != .preCandidate
+        return (isVoting ? electionHints.voteTicks : 0)
+            + (electionHints.campaignsLast ? configuration.electionTicks : 0)
     }
 
     mutating func electionTimedOut(_ effects: inout Effects) {
@@ -209,8 +215,9 @@ extension RaftNode {
         if role == .follower, hasLiveLeader {
             earlyPreVote = EarlyPreVote(request, from: candidate)
         }
-        // The first successor lacks entries, so the second one need not wait for its turn.
-        if isBehind, role == .follower, successorRank == 1 { electionTimedOut(&effects) }
+        // An earlier successor lacks entries, so the next one need not wait for its turn.
+        let isNext = electionHints.campaignsLast ? successorRank != nil : successorRank == 1
+        if isBehind, role == .follower, isNext { electionTimedOut(&effects) }
     }
 
     /// Records a request from a candidate whose log is behind this node's: see `canCampaign`.

@@ -1,6 +1,6 @@
 // Transfers leadership to another node: Raft dissertation section 3.10. The leader stops accepting
 // proposals, brings the target's log up to its own, and tells it to start an election at once. If
-// there is no new leader after an election timeout, the leader cancels the transfer and continues.
+// there is no new leader after about an election timeout, the leader cancels the transfer.
 
 /// A leadership transfer in progress.
 struct Transfer: Hashable, Sendable {
@@ -25,6 +25,11 @@ extension RaftNode {
             leaderState.progress[index].match == log.last.index
         else { return }
         leaderState.transfer?.isTimeoutNowSent = true
+        // A new entry before the target has stored its vote would make it lose the election. The
+        // wait also delays the quorum check, so it happens once in a term.
+        if !leaderState.isLeaseForfeited {
+            electionElapsed = min(electionElapsed, configuration.electionTicks / 2)
+        }
         leaderState.isLeaseForfeited = true
         effects.send.append(envelope(to: pending.target, .timeoutNow))
     }

@@ -16,6 +16,16 @@ package enum Priority: Hashable, Sendable {
     case preferred
 }
 
+/// What the driver knows about the health of the nodes. It only moves timers.
+package struct ElectionHints: Hashable, Sendable {
+    /// Whether this node lets the other voters campaign first.
+    package var campaignsLast = false
+    /// How long slow disks need for an election. A new one before that would void its votes.
+    package var voteTicks = 0
+
+    package init() {}
+}
+
 /// The configuration of one group on one node. The driver defines the length of a tick.
 package struct RaftConfiguration: Sendable {
     /// This node.

@@ -105,6 +105,7 @@ package struct RaftNode: Sendable {
     /// depend on them. A leader keeps leading, because its reads need no disk and the other disks
     /// may be full, too. The driver transfers leadership if another node has free space.
     package var isDiskFull = false
+    package var electionHints = ElectionHints()
     var durability: Durability
     // The values last reported in `Effects`, so that `flush` reports only changes.
     var lastReported: Leadership

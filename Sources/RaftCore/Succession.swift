@@ -44,7 +44,7 @@ extension RaftNode {
         if let early = earlyPreVote.take() {
             answerPreVote(early.request, from: early.candidate, &effects)
         }
-        if rank == 0 { electionTimedOut(&effects) }
+        if rank == 0, !electionHints.campaignsLast { electionTimedOut(&effects) }
     }
 
     /// This node's place in the order of the leader's successors; `nil` if it is none.

@@ -231,7 +231,12 @@ package struct Replica: Sendable {
     }
 
     /// Processes a tick at monotonic time `now`.
-    package mutating func tick(at now: Instant, into effects: inout ReplicaEffects) {
+    package mutating func tick(
+        at now: Instant,
+        hints: ElectionHints = ElectionHints(),
+        into effects: inout ReplicaEffects
+    ) {
+        raft.electionHints = hints
         setClock(now)
         raft.step(.tick, into: &raftEffects)
         ticks += 1
@@ -276,8 +281,9 @@ package struct Replica: Sendable {
         into effects: inout ReplicaEffects
     ) {
         setClock(monotonicTime)
-        loggedTime.raise(to: machine.time, at: clock)
-        time = max(wallTime, loggedTime.time(at: clock))
+        loggedTime.advance(to: clock, beside: wallTime)
+        loggedTime.raise(to: machine.time)
+        time = max(wallTime, loggedTime.time)
         raft.timeOfDay = time.millisecondsSince1970
         applyBudget = tuning.appliedPerTurnMax
         stepsBeforeTurn = machine.steps

@@ -6,14 +6,26 @@ import RaftCore
 
 struct SlowClock: Sendable {
     private var start: (time: MachineTime, at: Instant)?
+    private var last = (reference: MachineTime.zero, at: Instant.zero)
+    /// How far the reference has advanced since `start`, without its steps back.
+    private var allowed: UInt64 = 0
+    private(set) var time = MachineTime.zero
 
-    func time(at now: Instant) -> MachineTime {
-        guard let start else { return .zero }
-        return start.time.advanced(by: Milliseconds(now.milliseconds(since: start.at) * 15 / 16))
+    /// Never gains on `reference`, the right time: a fast monotonic clock would end sessions early.
+    mutating func advance(to now: Instant, beside reference: MachineTime) {
+        defer { last = (reference, now) }
+        guard let start else { return }
+        let step =
+            reference > last.reference
+            ? reference.duration(since: last.reference).count
+            : now.milliseconds(since: last.at) * 15 / 16
+        allowed += min(step, .max - allowed)
+        let elapsed = min(allowed, now.milliseconds(since: start.at) * 15 / 16)
+        time = start.time.advanced(by: Milliseconds(elapsed))
     }
 
     /// Continues from this time, unless the clock has reached it already.
-    mutating func raise(to new: MachineTime, at now: Instant) {
-        if new > time(at: now) { start = (new, now) }
+    mutating func raise(to new: MachineTime) {
+        if new > time { (start, time, allowed) = ((new, last.at), new, 0) }
     }
 }

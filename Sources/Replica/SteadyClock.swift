@@ -45,22 +45,24 @@ package struct SteadyClock {
         time = wall
         target = wall
         readAt = now
+        slowest.advance(to: now, beside: wall)
     }
 
     /// Advances the clock to `now`, which is not before the last reading.
     package mutating func read(wall: MachineTime, at now: Instant) {
         let elapsed = now.milliseconds(since: readAt)
-        if isSteady { slowest.raise(to: time, at: readAt) }
+        if isSteady { slowest.raise(to: time) }
         // The remainder of less than a millisecond counts in the next reading.
         readAt = readAt.advanced(by: elapsed * 1_000_000)
         target = targetTime(wall: wall, at: now)
         isFollowingNodes = target.difference(from: wall) >= Self.tolerance
+        slowest.advance(to: now, beside: target)
         guard isSteady else {
             time = target
             return
         }
         let limit = time.advanced(by: Milliseconds(2 * elapsed))
-        time = max(slowest.time(at: readAt), min(target, limit))
+        time = max(slowest.time, min(target, limit))
     }
 
     private func targetTime(wall: MachineTime, at now: Instant) -> MachineTime {
@@ -89,6 +91,7 @@ package struct SteadyClock {
         self.time = target
         self.target = target
         readAt = max(readAt, now)
+        slowest.advance(to: readAt, beside: target)
         isSteady = true
     }
 

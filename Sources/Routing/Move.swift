@@ -15,6 +15,8 @@ package struct Move {
     package struct Node {
         package var zone: String?
         package var isUp = true
+        /// Whether a fit leader would not hand over to it.
+        package var leadsLast = false
         /// According to the leader.
         package var isCaughtUp = false
         /// According to the node itself.
@@ -55,11 +57,13 @@ package struct Move {
         guard !membership.isJoint else { return .wait }
         let voters = membership.voters
         let successors = voters.filter { node($0).isUp && !node($0).hasLeft }
-        if node(leader).hasLeft, !successors.isEmpty { return handOver(among: successors, plan) }
+        if node(leader).hasLeft, let step = handOver(among: successors, plan) { return step }
         let missing = plan.voters.filter { !voters.contains($0) }
         let surplus = voters.filter { !plan.voters.contains($0) }
         guard !missing.isEmpty else {
-            guard !surplus.contains(leader) else { return handOver(among: plan.voters, plan) }
+            if surplus.contains(leader), let step = handOver(among: plan.voters, plan) {
+                return step
+            }
             return place(plan.voters, learner: nil, plan) ?? .done
         }
         guard let new = missing.first(where: { membership[$0] != nil }) else {
@@ -71,7 +75,7 @@ package struct Move {
         let old =
             voters.count < plan.voters.count ? nil : surplus.max { rank($0, new) < rank($1, new) }
         let staying = voters.filter { $0 != old }
-        guard old != leader else { return handOver(among: staying, plan) }
+        if old == leader, let step = handOver(among: staying, plan) { return step }
         return place((staying + [new]).sorted(), learner: nil, plan) ?? .wait
     }
 
@@ -83,8 +87,11 @@ package struct Move {
     }
 
     /// Makes one of `staying` the preferred leader, to which the leader then transfers the group.
-    private func handOver(among staying: [NodeID], _ plan: GroupPlan) -> Step {
-        let successor = preferred(among: staying, plan)
+    private func handOver(among staying: [NodeID], _ plan: GroupPlan) -> Step? {
+        let willing = staying.filter { !node($0).leadsLast }
+        // The leader then steps down at its removal.
+        guard !willing.isEmpty else { return nil }
+        let successor = preferred(among: willing, plan)
         guard membership.placedLeader != successor else { return .wait }
         let learners = membership.members.filter(\.role.isLearner).map(\.id)
         return .place(voters: membership.voters, learners: learners, leader: successor)

@@ -1,6 +1,7 @@
 // Sample frames, and functions to encode and damage them.
 
 import Bytes
+import Fitness
 import NIOCore
 import PeerWire
 import RaftCore
@@ -120,7 +121,16 @@ func samples(_ version: CodecVersion) -> [Frame] {
         return version == .v1 ? frame : coalesced(frame)
     }
     return [.hello(greeting)] + messages + (version == .v1 ? [] : notices)
-        + (version < .v3 ? [] : [placedNotice(version)])
+        + (version < .v3 ? [] : [placedNotice(version)]) + (version < .v5 ? [] : [vitals()])
+}
+
+private func vitals() -> Frame {
+    var vitals = Vitals()
+    (vitals.process, vitals.standing, vitals.ailment) = (.max - 1, .unfit, .slowDisk)
+    (vitals.stalledMilliseconds, vitals.diskMilliseconds) = (7, Vitals.millisecondsMax)
+    (vitals.complaints, vitals.suspects) = ([NodeID(2), NodeID(300)], [NodeID(4)])
+    (vitals.doubts, vitals.writeMilliseconds) = ([NodeID(5)], 200)
+    return .vitals(vitals, from: NodeID(1), to: NodeID(2))
 }
 
 private let notices = [true, false].map { isShort in
@@ -180,7 +190,7 @@ private func coalesced(_ frame: Frame) -> Frame {
 /// Returns the messages in a frame.
 func messages(of frame: Frame) -> [Addressed] {
     switch frame {
-    case .hello, .notice: []
+    case .hello, .notice, .vitals: []
     case .message(let group, let message): [Addressed(group: group, message: message)]
     case .heartbeats(let heartbeats):
         heartbeats.map { Addressed(group: $0.group, message: $0.message) }
@@ -201,6 +211,9 @@ func encode(_ frames: [Frame], _ version: CodecVersion) -> ByteBuffer {
         }
         if case .notice(let notice) = frame {
             _ = encoder.encode(notice, into: &buffer)
+        }
+        if case .vitals(let vitals, let from, let to) = frame {
+            encoder.encode(vitals, from: from, to: to, into: &buffer)
         }
         for one in messages(of: frame) {
             encoder.encode(one.message, group: one.group, into: &buffer)

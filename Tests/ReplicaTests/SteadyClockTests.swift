@@ -29,6 +29,13 @@ struct SteadyClockTests {
         return clock.time.millisecondsSince1970 - Self.start
     }
 
+    @Test("a fast monotonic clock does not carry it ahead of the host's")
+    mutating func fastMonotonicClock() {
+        for step in 1...100 as ClosedRange<UInt64> {
+            #expect(read(550 * step, wall: 500 * step) == 500 * step)
+        }
+    }
+
     @Test("it equals the host's clock while that is not changed, however often it is read")
     mutating func usual() {
         for passed in 1...5_000 as ClosedRange<UInt64> {
@@ -111,9 +118,8 @@ struct SteadyClockTests {
     func logAhead() {
         var group = Group()
         let leader = group.elect()
-        let instant = group.clock(of: leader)
         let wrong = group.now.advanced(by: Milliseconds(Self.month))
-        group.members[group.index(of: leader)].replica.loggedTime.raise(to: wrong, at: instant)
+        group.members[group.index(of: leader)].replica.loggedTime.raise(to: wrong)
         group.write(store("a"), at: leader)
         group.members[group.index(of: leader)].replica.loggedTime = SlowClock()
         group.write(login(1, life: .seconds(15)), at: leader)

@@ -144,6 +144,18 @@ struct PlannerTests {
         #expect(step([1, 2, 3, 4, 5], learners: [6], to: [1, 2, 3]) == "[1, 2, 3] [] 1")
     }
 
+    @Test("a move does not wait for a transfer to a node that leads last")
+    func unfitSuccessor() {
+        #expect(
+            step([1, 2, 3], learners: [4], to: [2, 3, 4]) { $1.leadsLast = $0 == 2 }
+                == "[1, 2, 3] [4] 3"
+        )
+        #expect(
+            step([1, 2, 3], learners: [4], to: [2, 3, 4]) { $1.leadsLast = $0 > 1 }
+                == "[2, 3, 4] [] 2"
+        )
+    }
+
     @Test("a node that is down leaves first, and otherwise the one of the new node's zone")
     func leaving() {
         #expect(step([1, 2, 3], learners: [5], to: [1, 5, 6]) == "[1, 3, 5] [] 1")

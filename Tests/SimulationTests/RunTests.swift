@@ -8,6 +8,11 @@ import Testing
 @testable import Simulation
 
 struct RunTests {
+    @Test("Leadership settles beside each sickness", .slow, arguments: SickCluster.Fault.allCases)
+    func sickness(fault: SickCluster.Fault) {
+        #expect(SickCluster(seed: 1, fault: fault).run() == nil)
+    }
+
     @Test("A seed gives the same trace twice", .slow, arguments: [5, 7, 19] as [UInt64])
     func determinism(seed: UInt64) {
         var options = Options(seed: seed)

@@ -83,6 +83,21 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.route }} get 503"
 
+      # A node that keeps relapsing is fit for moments.
+      - alert: HoldfastNodeUnfit
+        expr: max_over_time(holdfast_unfit[2m]) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is unfit to lead: {{ $labels.cause }}"
+
+      - alert: HoldfastClockWrong
+        expr: holdfast_clock_error_seconds >= 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the time at {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}"
+
       - alert: HoldfastSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(holdfast_sync_duration_seconds_bucket[5m]))) > 0.5
         for: 5m

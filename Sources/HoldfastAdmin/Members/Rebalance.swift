@@ -216,6 +216,7 @@ package struct Rebalance {
         let own = view.reports[id] ?? []
         node.zone = view.node(id)?.zone
         node.isUp = view.isAnswering(id)
+        node.leadsLast = view.resources[id]?.leadsLast == true
         node.hasLeft = view.hasLeft(id)
         node.isCaughtUp = group[id]?.isCaughtUp == true
         node.isRepairing = own.dropFirst(group.group).first?.isRepairing == true

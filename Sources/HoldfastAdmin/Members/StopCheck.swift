@@ -6,7 +6,7 @@ package import RaftCore
 
 package enum StopCheck {
     /// Returns the reasons not to stop these nodes at once; empty if none. `unfit` nodes answer
-    /// but are stopping, or cannot vote or store data.
+    /// but are stopping or badly connected, or cannot vote or store data.
     package static func obstacles(
         to ids: Set<NodeID>,
         _ view: MembershipView,
@@ -52,6 +52,6 @@ package enum StopCheck {
             .joined(separator: ", ")
         let verb = missing.count == 1 ? "is" : "are"
         return "without it there is no majority: "
-            + "\(names) \(verb) down, stopping, behind, or cannot store data"
+            + "\(names) \(verb) down, stopping, behind, badly connected, or cannot store data"
     }
 }

@@ -76,7 +76,8 @@ struct CallProgress {
         _ failure: AttemptFailure,
         at address: NodeAddress,
         now: NIODeadline,
-        jitter: Int
+        jitter: Int,
+        isUnresolved: Bool = false
     ) -> Action {
         switch failure {
         case .notSent(let reason):
@@ -90,7 +91,8 @@ struct CallProgress {
             )
         case .expired(let sent):
             if sent { mayHaveTakenEffect = true }
-            return .fail(deadlineExceeded("no reply from \(address)"))
+            let cause = isUnresolved ? ": the lookup of its name has not succeeded" : ""
+            return .fail(deadlineExceeded("no reply from \(address)\(cause)"))
         case .cancelled(let sent):
             if sent { mayHaveTakenEffect = true }
             return .fail(cancelled())

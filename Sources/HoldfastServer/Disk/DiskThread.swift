@@ -50,6 +50,7 @@ final class DiskThread: @unchecked Sendable {
     private let state = NIOLockedValueBox(State())
     /// The durations of the writes, each with its sync.
     private let times = NIOLockedValueBox(Histogram())
+    private let writes = NIOLockedValueBox((count: 0, milliseconds: 0, bytes: 0))
     /// When the latest write and the latest slice of cleaning ended.
     private var lastStore = Instant.zero
     private var lastSlice = Instant.zero
@@ -94,6 +95,11 @@ final class DiskThread: @unchecked Sendable {
 
     var storeTimes: Histogram { times.withLockedValue { $0 } }
 
+    /// Returns the sums of the writes since the last call.
+    func takeWrites() -> (count: Int, milliseconds: Int, bytes: Int) {
+        writes.withLockedValue { exchange(&$0, with: (0, 0, 0)) }
+    }
+
     /// What the thread is doing now, for `DiskWatch`.
     var position: DiskWatch.Position {
         state.withLockedValue { DiskWatch.Position(store: $0.workCount, isBusy: $0.isRunning) }
@@ -102,6 +108,7 @@ final class DiskThread: @unchecked Sendable {
     /// The thread's next unit of work.
     private struct Work {
         var batches: [DiskBatch]
+        var bytes: Int
         var shouldClean: Bool
     }
 
@@ -120,6 +127,11 @@ final class DiskThread: @unchecked Sendable {
                     report(next.batches)
                     let microseconds = lastStore.microseconds(since: start)
                     times.withLockedValue { $0.add(microseconds: microseconds) }
+                    writes.withLockedValue {
+                        $0.count += 1
+                        $0.milliseconds += Int(microseconds / 1_000)
+                        $0.bytes += next.bytes
+                    }
                 }
                 if next.shouldClean { try clean() }
                 // The reactors were already notified, so the checkpoint does not delay these
@@ -141,11 +153,11 @@ final class DiskThread: @unchecked Sendable {
                 return nil
             }
             state.workCount += 1
-            let batches = Self.takeFirst(of: &state.waiting)
+            let (batches, bytes) = Self.takeFirst(of: &state.waiting)
             // A write may create more to clean, and a slice that is not due yet is still needed.
             // `clean` sets the flag again if its slice leaves work.
             state.needsCleaning = !batches.isEmpty || !shouldClean
-            return Work(batches: batches, shouldClean: shouldClean)
+            return Work(batches: batches, bytes: bytes, shouldClean: shouldClean)
         }
     }
 
@@ -175,7 +187,7 @@ final class DiskThread: @unchecked Sendable {
 
     /// Removes and returns the batches for one write, ending with the batch that reaches
     /// `Limits.storeBytesMax`.
-    private static func takeFirst(of waiting: inout [DiskBatch]) -> [DiskBatch] {
+    private static func takeFirst(of waiting: inout [DiskBatch]) -> ([DiskBatch], bytes: Int) {
         var bytes = 0
         let count = waiting.prefix { batch in
             guard bytes < Limits.storeBytesMax else { return false }
@@ -184,10 +196,10 @@ final class DiskThread: @unchecked Sendable {
         }.count
         guard count < waiting.count else {
             defer { waiting = [] }
-            return waiting
+            return (waiting, bytes)
         }
         defer { waiting.removeFirst(count) }
-        return Array(waiting[..<count])
+        return (Array(waiting[..<count]), bytes)
     }
 
     private func clean() throws(LogStoreError) {

@@ -29,7 +29,7 @@ struct DiskWatch {
     private let stopTicks: Int
     private var last = Position(store: 0, isBusy: false)
     /// Consecutive ticks for which the thread was busy at the same position.
-    private var ticks = 0
+    private(set) var ticks = 0
     private(set) var isStalled = false
 
     init(stallTicks: Int, stopTicks: Int) {

@@ -4,6 +4,7 @@
 import Bytes
 import ClusterConfig
 import ClusterStatus
+import Fitness
 import NIOConcurrencyHelpers
 import RaftCore
 import StateMachine
@@ -124,8 +125,24 @@ struct Metrics {
         }
     }
 
+    private mutating func writeFitness() {
+        output.family("holdfast_unfit", .gauge, "1 for the cause that keeps the node from leading.")
+        { family in
+            for ailment in Ailment.allCases {
+                family.sample(["cause": ailment.name], report.ailment == ailment ? 1 : 0)
+            }
+            family.sample(["cause": "bad-link"], report.badLinks.isEmpty ? 0 : 1)
+        }
+        output.gauge(
+            "holdfast_clock_error_seconds",
+            "How far the host's clock, or the time in a log, is from the clocks of most hosts.",
+            max(abs(report.clockOffsetSeconds), report.loggedSecondsAhead)
+        )
+    }
+
     private mutating func writeResources() {
         writeMemory()
+        writeFitness()
         if let free = report.diskFreeBytes {
             output.gauge("holdfast_disk_free_bytes", "Free space on the disk with the data.", free)
         }

@@ -3,7 +3,9 @@
 
 import ClusterConfig
 import ClusterStatus
+import Fitness
 import HoldfastWire
+import NIOConcurrencyHelpers
 import RaftCore
 import Requests
 import Routing
@@ -17,7 +19,7 @@ struct Readiness {
     /// placed groups one is enough: the loss of a few nodes must not take all others out of a
     /// balancer.
     func forClients() async -> String? {
-        if let reason = node.notMemberReason { return reason }
+        if let reason = node.notMemberReason ?? unfitReason { return reason }
         let clientsMax = node.limits.clientsMax
         if node.board.clientCounts.clients >= clientsMax {
             return "all \(clientsMax) connections for clients are in use"
@@ -37,7 +39,7 @@ struct Readiness {
     /// so a problem that all nodes share must not count: neither an election, nor a single group
     /// that has no leader anywhere.
     func forProxies() async -> String? {
-        if let reason = node.notMemberReason { return reason }
+        if let reason = node.notMemberReason ?? unfitReason { return reason }
         let failed = await failedReads(within: .milliseconds(node.configuration.timing.electionMax))
         if failed.isEmpty, node.users.access.stage == .starting {
             return HttpLogin.usersUnknown
@@ -49,11 +51,19 @@ struct Readiness {
         }?.reason
     }
 
+    private var unfitReason: String? {
+        let judgement = node.fitness.withLockedValue(\.judgement)
+        return judgement.sendsClientsAway ? judgement.ailment?.text : nil
+    }
+
     /// Reads from all groups at once. Returns those that did not answer, in ascending order.
     private func failedReads(within limit: Duration, except skipped: [Int] = []) async -> [(
         group: Int, reason: String
     )] {
-        await withTaskGroup(of: (group: Int, reason: String)?.self) { tasks in
+        // A sick leader is slow for all nodes, and must not take them all out of a balancer.
+        let shaky = node.fitness.withLockedValue(\.judgement.shakyPeers)
+        let skipped = skipped + shaky.flatMap { node.board.directory.groups(ledBy: $0) }
+        return await withTaskGroup(of: (group: Int, reason: String)?.self) { tasks in
             for group in 0..<node.configuration.groupCount where !skipped.contains(group) {
                 tasks.addTask { await read(group, within: limit).map { (group, $0) } }
             }

@@ -3,6 +3,7 @@
 import ClusterConfig
 import ClusterStatus
 import Commands
+import Fitness
 import Keyspace
 import Logging
 import NIOConcurrencyHelpers
@@ -50,6 +51,7 @@ final class NodeContext: Sendable {
     let unusedBytes = Atomic(0)
     /// How far the host's clock is ahead of most others.
     let clockOffsetSeconds = Atomic(0)
+    let fitness: NIOLockedValueBox<Fitness>
     let memoryWatch = NIOLockedValueBox(MemoryWatch())
     /// The memory of each application that has a limit, by its number.
     let applicationMemory = NIOLockedValueBox([Int](repeating: 0, count: ApplicationID.count))
@@ -92,6 +94,7 @@ final class NodeContext: Sendable {
         self.configuration = configuration
         currentLimits = NIOLockedValueBox(OpenFiles.process.fit(configuration.limits, logger))
         self.localNode = localNode
+        fitness = NIOLockedValueBox(Fitness(of: localNode, configuration.timing))
         scripts = ScriptCache(configuration.scripts)
         self.reactorCount = reactorCount
         meters = (0..<reactorCount).map { _ in

@@ -11,6 +11,7 @@
 
 import ClusterConfig
 import Commands
+import Fitness
 import Glibc
 import HoldfastWire
 import NIOCore
@@ -218,8 +219,11 @@ final class Forwarder {
     private func failed() {
         guard case .connecting = state else { return }
         state = .idle
+        countFailure()
         failAll()
     }
+
+    fileprivate func countFailure() { reactor.node.record(Traffic(failures: 1), to: peer.id) }
 
     fileprivate func received(_ bytes: inout ByteBuffer, from source: any Channel) {
         guard source === channel else { return }
@@ -317,6 +321,7 @@ private final class ForwardHandler: ChannelInboundHandler {
     func channelInactive(context: ChannelHandlerContext) { forwarder.disconnected(context.channel) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if (error as? IOError)?.errnoCode == ETIMEDOUT { forwarder.countFailure() }
         context.close(promise: nil)
     }
 }

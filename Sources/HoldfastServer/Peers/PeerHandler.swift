@@ -18,8 +18,10 @@
 
 import Bytes
 import ClusterConfig
+import Fitness
 import LogStore
 import Logging
+import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
 import PeerWire
@@ -165,6 +167,12 @@ final class PeerHandler: ChannelInboundHandler {
                 return refuse("a notice with a wrong sender, recipient or group", context)
             }
             reactor.receivedNotice(notice)
+        case .vitals(let vitals, let from, let to):
+            guard isAddressedCorrectly(peer, from: from, to: to) else {
+                return refuse("vitals with a wrong sender or recipient", context)
+            }
+            reactor.peers[peer]?.received(at: reactor.ticks)
+            reactor.node.fitness.withLockedValue { $0.receive(vitals, from: peer) }
         case .hello: refuse(Self.helloRule, context)
         }
     }

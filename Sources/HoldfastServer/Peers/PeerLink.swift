@@ -11,6 +11,7 @@
 
 import Bytes
 import ClusterConfig
+import Fitness
 import Glibc
 import Logging
 import NIOConcurrencyHelpers
@@ -18,6 +19,7 @@ import NIOCore
 import NIOPosix
 import PeerWire
 import RaftCore
+import Replica
 import Transport
 
 final class PeerLink {
@@ -78,6 +80,8 @@ final class PeerLink {
     /// The tick of the last message to the peer.
     private var lastUsed: Int
     private var hasSent = false
+    /// The totals of the current connection at the last check.
+    private var traffic = Traffic()
 
     init(to peer: NodeConfiguration, reactor: Reactor) {
         id = peer.id
@@ -132,9 +136,11 @@ final class PeerLink {
 
     func isAlive(at tick: Int) -> Bool { silentTicks(at: tick) <= silenceTicks }
 
-    /// Whether the peer has been alive for at least `ticks`.
-    func isSteady(_ ticks: Int, at tick: Int) -> Bool {
-        isAlive(at: tick) && tick - aliveSince >= ticks
+    /// `nil` if the peer is silent.
+    var contact: LeaderBalance.Contact? {
+        guard isAlive(at: reactor.ticks) else { return nil }
+        let milliseconds = (reactor.ticks - aliveSince) * reactor.timing.tick
+        return .init(aliveMilliseconds: milliseconds, isLowOnSpace: isLowOnSpace)
     }
 
     // MARK: Sending
@@ -145,6 +151,11 @@ final class PeerLink {
         guard case .open(let channel) = state, channel.isWritable else { return }
         guard pacer.hold(message, of: group) else { return encode(message, group: group) }
         if !reactor.pacedLinks.contains(where: { $0 === self }) { reactor.pacedLinks.append(self) }
+    }
+
+    func send(_ vitals: Vitals) {
+        guard case .open(let channel) = state, channel.isWritable else { return }
+        encoder.encode(vitals, from: reactor.node.id, to: id, into: &urgent)
     }
 
     /// Encodes the next large append. Returns whether more are waiting.
@@ -167,8 +178,11 @@ final class PeerLink {
     /// Sends a notice, which carries this host's time and whether this node's disk is nearly full.
     /// A notice is due on a new connection, when `isLowOnSpace` changes, and `ticks` after the
     /// last, because the clock may have been corrected.
-    func sendNotice(isLowOnSpace: Bool, after ticks: Int) {
+    func sendNotice(after ticks: Int) {
         guard case .open = state else { return }
+        // An older release knows no other reason to keep its groups from this node.
+        let isLowOnSpace =
+            reactor.node.space.level != .ample || version < .v5 && reactor.balance.standing > .fit
         let isNew = sentLowOnSpace != isLowOnSpace
         guard isNew || reactor.ticks - noticeSentAt >= ticks else { return }
         let notice = reactor.node.notice(to: peer.id, isLowOnSpace: isLowOnSpace)
@@ -225,14 +239,19 @@ final class PeerLink {
 
     /// Closes the connection if the peer has acknowledged nothing for two election timeouts. A peer
     /// that lost its power sends nothing, and TCP would wait for minutes even if the peer has
-    /// restarted. Also records the round-trip time for the metrics.
+    /// restarted. Also records the round-trip time and the lost packets.
     private func closeIfUnresponsive(_ channel: any Channel) {
         let timing = reactor.node.configuration.timing
         let timeout = 2 * timing.electionTicks * timing.tick
-        let (meter, id) = (reactor.meter, peer.id)
-        (channel as? any SocketOptionProvider)?.getTCPInfo().whenSuccess { info in
-            meter.counts.withLockedValue { $0.roundTrips[id] = UInt64(info.tcpi_rtt) }
-            if Acknowledgements(info).areOverdue(for: timeout) { channel.close(promise: nil) }
+        LinkStatistics.read(channel)?.assumeIsolated().whenSuccess { [self] statistics in
+            let roundTrip = UInt64(statistics.info.tcpi_rtt)
+            reactor.meter.counts.withLockedValue { $0.roundTrips[id] = roundTrip }
+            var new = statistics.traffic(updating: &traffic)
+            if Acknowledgements(statistics.info).areOverdue(for: timeout) {
+                new.failures = 1
+                channel.close(promise: nil)
+            }
+            reactor.node.record(new, to: id)
         }
     }
 
@@ -300,7 +319,7 @@ final class PeerLink {
         // It fails only if the channel is closed already.
         _ = channel.setOption(.writeBufferWaterMark, value: .init(low: limit, high: limit))
         state = .open(channel)
-        openedAt = reactor.ticks
+        (openedAt, traffic) = (reactor.ticks, Traffic())
         if isUnreachable { log(.notice, "peer reached", [:]) }
         isUnreachable = false
         reactor.peers.reached(peer)

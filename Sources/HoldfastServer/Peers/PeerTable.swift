@@ -8,6 +8,8 @@
 // The return path is the connection that the other node has opened (`ReturnPaths`).
 
 import ClusterConfig
+import Fitness
+import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
@@ -39,6 +41,12 @@ final class PeerTable {
 
     func flush(askedOn path: ReturnPath? = nil) {
         for link in links { link.flush(askedOn: path) }
+    }
+
+    func sendVitals() {
+        let vitals = node.fitness.withLockedValue(\.vitals)
+        for link in links where link.isMember { link.send(vitals) }
+        reactor.scheduleTurn()
     }
 
     func close() {
@@ -90,7 +98,6 @@ final class PeerTable {
 
     /// Lets the links reconnect and send notices, and closes unused ones.
     private func tickLinks() {
-        let isLowOnSpace = node.space.level != .ample
         // In a placed cluster, the notices are the only sign of life between most nodes.
         let noticeTicks =
             reactor.index == 0 && reactor.isPlaced
@@ -105,9 +112,9 @@ final class PeerTable {
             }
             // A late message of a dead leader undoes the evidence.
             if peer.isUnreachable { checkDeath(of: peer.id) }
-            peer.sendNotice(isLowOnSpace: isLowOnSpace, after: noticeTicks)
+            peer.sendNotice(after: noticeTicks)
         }
-        if reactor.index > 0, reactor.isPlaced, ticks.isMultiple(of: LeaderBalance.publishTicks) {
+        if reactor.index > 0, reactor.isPlaced, ticks.isMultiple(of: Limits.publishTicks) {
             updateNeededLinks()
         }
         for peer in links where !peer.isMember && peer.isUnused { remove(peer) }

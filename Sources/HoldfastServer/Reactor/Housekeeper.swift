@@ -15,6 +15,7 @@ final class Housekeeper {
     private let reactor: Reactor
     private var node: NodeContext { reactor.node }
     private var diskWatch: DiskWatch
+    private var fitnessWatch = FitnessWatch()
     /// Whether the reactor's clock differed from the host's at the last check.
     private var isClockSkewed = false
 
@@ -28,6 +29,7 @@ final class Housekeeper {
         let ticks = reactor.ticks
         reactor.tickSentinels()
         watchDisk()
+        fitnessWatch.tick(reactor, diskTicks: diskWatch.ticks)
         watchClock()
         watchMemory(at: ticks)
         node.disk.continueCleaning()

@@ -2,6 +2,7 @@
 
 import Bytes
 import ClusterConfig
+import Fitness
 import HoldfastWire
 import Keyspace
 import LogStore
@@ -121,7 +122,7 @@ extension Reactor {
     func membershipChanged(_ membership: Membership, _ group: LocalGroup) {
         publish(group)
         // A move may wait for the transfer to another preferred leader.
-        if membership.isPlaced { balance.ticksUntilCheck = min(balance.ticksUntilCheck, 2) }
+        if membership.isPlaced { balance.checkSoon() }
         if membership[node.id] != nil {
             group.memberState = .member
             node.users.recordMembership(in: group.id, isRemoved: false)

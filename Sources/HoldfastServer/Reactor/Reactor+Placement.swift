@@ -23,9 +23,7 @@ extension Reactor {
     /// Tells all nodes at once which groups this one leads. The first reactor has a link to each.
     func announceLeads() {
         guard index == 0, node.board.isPlaced else { return }
-        for peer in peers.links {
-            peer.sendNotice(isLowOnSpace: node.space.level != .ample, after: 0)
-        }
+        for peer in peers.links { peer.sendNotice(after: 0) }
     }
 
     /// Notes the placed groups that a peer leads: none if it is silent, or its link has broken.

@@ -17,6 +17,7 @@
 
 import ClusterConfig
 import Commands
+import Fitness
 import HoldfastWire
 import Keyspace
 import Logging
@@ -188,7 +189,8 @@ final class Reactor: @unchecked Sendable {
             group.replica.space = level
             group.hasFullVoter = fullVoter(of: group) != nil
             tickQuotas(of: group)
-            group.replica.tick(at: MonotonicClock.now(), into: &group.effects)
+            let hints = group.replica.inspect { balance.judgement.electionHints(for: $0.raft) }
+            group.replica.tick(at: MonotonicClock.now(), hints: hints, into: &group.effects)
             markDirty(group)
         }
         peers.tick()
@@ -198,11 +200,12 @@ final class Reactor: @unchecked Sendable {
         continueLongReads()
         enforceMessageLimits()
         endTrials()
-        if ticks.isMultiple(of: LeaderBalance.publishTicks) {
+        if ticks.isMultiple(of: Limits.publishTicks) {
             publishGroups()
             enforceLogBudget()
         }
         balanceLeaders()
+        sendSentinelClientsAway()
         if groups.prefix(isPlaced ? 1 : groups.count).contains(where: { $0.map(isCutOff) == true })
         {
             closeSubscribers("this node reaches no majority, or was removed")

@@ -6,6 +6,7 @@
 // sending an error, because only then do all clients ask the next node.
 
 import ClusterConfig
+import Fitness
 import HoldfastWire
 import NIOCore
 import RaftCore
@@ -153,6 +154,8 @@ struct SentinelClients {
     var handlers: [ObjectIdentifier: SentinelHandler] = [:]
     /// The latest master.
     fileprivate var announced: NodeID?
+    /// Whether the node has closed its standalone connections since it became unfit.
+    fileprivate var hasSentAway = false
 }
 
 extension Reactor {
@@ -166,6 +169,20 @@ extension Reactor {
     fileprivate func seemsDown(_ id: NodeID) -> Bool {
         guard let peer = peers[id] else { return false }
         return !peer.isOpen || peer.silentTicks(at: ticks) > node.configuration.timing.patienceTicks
+    }
+
+    /// Closes the standalone connections of an unfit node once, after their running requests. Most
+    /// clients ask a Sentinel only when they connect. Called each tick.
+    func sendSentinelClientsAway() {
+        guard balance.judgement.ailment != nil else { return sentinels.hasSentAway = false }
+        guard balance.judgement.sendsClientsAway, !sentinels.hasSentAway,
+            let master = leaders.entries[0].leader,
+            master != node.id
+        else { return }
+        sentinels.hasSentAway = true
+        for client in connections.values where client.state.origin.mayUseSentinels {
+            client.closeWhenDone()
+        }
     }
 
     /// Called each tick, on the first reactor.

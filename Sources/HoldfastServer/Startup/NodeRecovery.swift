@@ -22,6 +22,7 @@
 
 import Bytes
 import ClusterConfig
+import Fitness
 import Glibc
 import Keyspace
 import LogStore

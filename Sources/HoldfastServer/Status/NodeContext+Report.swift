@@ -3,6 +3,7 @@
 import Bytes
 import ClusterConfig
 import ClusterStatus
+import Fitness
 import NIOConcurrencyHelpers
 import NodeBasics
 import NodeData
@@ -43,6 +44,9 @@ extension NodeContext {
         report.transportKeys = encryption.login.ring.map(HeldKeys.init)
         report.unknownIDs = guesses.report(at: now)
         report.denials = denials.report(at: now)
+        let judgement = fitness.withLockedValue(\.judgement)
+        (report.ailment, report.leadsLast) = (judgement.ailment, judgement.standing > .fit)
+        report.badLinks = judgement.badLinks.compactMap { members.node($0)?.name }
         addResources(to: &report)
         addMeters(to: &report)
         report.isPlaced = board.isPlaced

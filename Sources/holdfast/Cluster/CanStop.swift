@@ -4,6 +4,7 @@ import ArgumentParser
 import Bytes
 import ClusterConfig
 import ClusterStatus
+import Fitness
 import HoldfastAdmin
 import NodeBasics
 import RaftCore
@@ -47,10 +48,15 @@ struct CanStop: AsyncParsableCommand {
         knownCluster.nodes = unchecked.nodes
         let status = await ClusterStatus.fetch(knownCluster)
         let view = unchecked.ignoringNodes(withProblemsIn: status)
+        let (name, ids) = targets(in: view, configured)
+        let cutOff = status.endsOfBadLinks(without: ids.map(\.rawValue))
+        for other in status.nodes where other.ailment != nil && !ids.contains(NodeID(other.id)) {
+            reportError("warning: requests may then wait for \(other.name): \(other.condition)")
+        }
         let unfit = status.nodes.filter {
             $0.isStopping || $0.repairing > 0 || ![.ok, .low].contains($0.disk)
+                || $0.ailment == .network || cutOff.contains($0.id)
         }
-        let (name, ids) = targets(in: view, configured)
         let obstacles = StopCheck.obstacles(
             to: ids,
             view,

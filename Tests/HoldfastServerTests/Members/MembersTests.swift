@@ -1,4 +1,5 @@
 import ClusterConfig
+import Fitness
 import NIOCore
 import PeerWire
 import RaftCore

@@ -535,7 +535,7 @@ static void report(const char *call, const char *path) {
 
 // Counts a call and returns whether it gets the fault. Needs the lock. Exits on a power cut.
 static int strikes(const char *call, const char *path) {
-    if (!is_armed) is_armed = access(armed_path, F_OK) == 0;
+    if (armed_path && (!is_armed || kind == HANG)) is_armed = access(armed_path, F_OK) == 0;
     if (!is_armed || kind == UNREADABLE) return 0;
     if ((only_call && strcmp(call, only_call)) || (only_file && strcmp(path, only_file))) return 0;
     calls++;

@@ -19,6 +19,7 @@ enum StreamPurpose: UInt64 {
     case healing
     case aimed
     case requests
+    case sickness
 }
 
 /// A seeded random number generator.

@@ -4,6 +4,7 @@
 //
 //     DISK_FAULT_DIRECTORY  the absolute path to watch. If unset, nothing is watched.
 //     DISK_FAULT_ARMED      a file; counting starts once it exists (default: at startup).
+//                           With `hang`, removing it ends the fault.
 //     DISK_FAULT_CALL       counts only calls with this name.
 //     DISK_FAULT_FILE       counts only calls for this path.
 //     DISK_FAULT_AT         the number of the call that gets the fault, from 1.

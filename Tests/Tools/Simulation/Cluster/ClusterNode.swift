@@ -17,6 +17,12 @@ final class ClusterNode {
     struct Disk {
         var hardState = HardState()
         var entries: [Entry] = []
+
+        mutating func store(_ batch: PersistBatch) {
+            hardState = batch.hardState
+            guard let first = batch.entries.first else { return }
+            entries.replaceSubrange((Int(first.index.rawValue) - 1)..., with: batch.entries)
+        }
     }
 
     private final class Group {
@@ -268,13 +274,7 @@ final class ClusterNode {
     }
 
     private func store(_ batch: PersistBatch, _ number: Int) {
-        disks[number].hardState = batch.hardState
-        if let first = batch.entries.first {
-            disks[number].entries.replaceSubrange(
-                (Int(first.index.rawValue) - 1)...,
-                with: batch.entries
-            )
-        }
+        disks[number].store(batch)
         groups[number].replica.persisted(batch.mark)
         markDirty(groups[number])
     }

@@ -194,7 +194,7 @@ extension Simulator {
         switch frame {
         case .message(_, let message): receive(message)
         case .heartbeats(let heartbeats): for (_, message) in heartbeats { receive(message) }
-        case .hello, .notice: break
+        case .hello, .notice, .vitals: break
         }
     }
 
@@ -217,6 +217,12 @@ extension Simulator {
     ) {
         if process.needsWholeTurn {
             process.replica.endTurn(wallTime: time, monotonicTime: clock, into: &process.effects)
+            // A log that is ahead of the node's clock has a time of its own.
+            if process.replica.isLeader,
+                process.replica.time > max(process.clock.time, NodeClock.correctTime(at: now))
+            {
+                checkStamp(process.replica.time, of: node)
+            }
         } else {
             endShortTurn(node, process)
         }

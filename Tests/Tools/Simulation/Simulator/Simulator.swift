@@ -238,7 +238,8 @@ package struct RunResult: Sendable {
     package var nodes: Int
 }
 
-/// Runs a seed: first a `Cluster`, then a `Simulator`. Calls `trace` with one line for each event.
+/// Runs a seed: first a `Cluster`, then a `Simulator`, and for every fourth a `SickCluster`.
+/// Calls `trace` with one line for each event.
 package func simulate(
     _ options: Options,
     onlyRequests: Bool = false,
@@ -248,6 +249,9 @@ package func simulate(
     guard requests.failure == nil, !onlyRequests else { return requests }
     var result = Simulator(options: options, trace: trace).run()
     result.counts.add(requests.counts)
+    if result.failure == nil, options.seed.isMultiple(of: 4) {
+        result.failure = SickCluster(seed: options.seed).run()
+    }
     result.fingerprint ^= requests.fingerprint
     return result
 }

@@ -1,0 +1,66 @@
+// What a node sends to its peers about its health, several times a second.
+
+package import RaftCore
+
+/// Why a node is unfit. An earlier cause can also look like a later one, and so takes precedence.
+package enum Ailment: UInt8, CaseIterable, Sendable {
+    case stalls = 1
+    case slowDisk, network, unsteady
+
+    /// The word in INFO, JSON and metrics.
+    package var name: String {
+        switch self {
+        case .stalls: "stalls"
+        case .slowDisk: "slow-disk"
+        case .network: "network"
+        case .unsteady: "unsteady"
+        }
+    }
+
+    package var text: String {
+        switch self {
+        case .stalls: "its process stalls: check its processor quota, its host and its swap"
+        case .slowDisk: "its disk is much slower than those of the other nodes"
+        case .network: "its network loses packets: check its link, firewall and MTU"
+        case .unsteady: "it has crashed or fallen silent repeatedly: read its log"
+        }
+    }
+}
+
+/// How suitable a node is as a leader. The least is the best.
+package enum Standing: UInt8, Comparable, Sendable {
+    case fit
+    /// By its configuration.
+    case lastResort
+    /// One peer would not reach it well.
+    case badLink
+    case unfit
+    case lowOnSpace
+    case stopping
+
+    package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+}
+
+package struct Vitals: Hashable, Sendable {
+    /// Differs after each start.
+    package var process: UInt64 = 0
+    package var standing = Standing.fit
+    /// Set even if it does not count, because most nodes have one.
+    package var ailment: Ailment?
+    /// For how much of a recent second the process did not run.
+    package var stalledMilliseconds = 0
+    /// How long recent writes to the log took, or the current one has taken.
+    package var diskMilliseconds = 0
+    /// The same for the latest write, so that no election waits for a disk that has recovered.
+    package var writeMilliseconds = 0
+    /// The peers that send no vitals to this node, or to which it loses packets.
+    package var complaints: [NodeID] = []
+    /// Those, and the peers to which it loses at least a few packets.
+    package var doubts: [NodeID] = []
+    /// The peers that this node has seen fail repeatedly.
+    package var suspects: [NodeID] = []
+
+    package static let millisecondsMax = 60_000
+
+    package init() {}
+}

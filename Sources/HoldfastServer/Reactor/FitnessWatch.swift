@@ -1,0 +1,79 @@
+// Feeds `Fitness` at each tick of the first reactor, sends its vitals to the peers, and passes its
+// judgement to all reactors and to the log.
+
+import ClusterConfig
+import Fitness
+import Glibc
+import Logging
+import NIOConcurrencyHelpers
+import NIOCore
+import RaftCore
+
+struct FitnessWatch {
+    private var used = (thread: 0, process: 0)
+    private var judgement = Judgement()
+
+    mutating func tick(_ reactor: Reactor, diskTicks: Int) {
+        var sample = Fitness.Sample(
+            at: Int(MonotonicClock.now().milliseconds(since: .zero)),
+            peers: reactor.peers.links.filter(\.isMember).map {
+                ($0.id, $0.silentTicks(at: reactor.ticks))
+            }
+        )
+        let before = used
+        used = (milliseconds(CLOCK_THREAD_CPUTIME_ID), milliseconds(CLOCK_PROCESS_CPUTIME_ID))
+        sample.threadMilliseconds = used.thread - before.thread
+        sample.processMilliseconds = used.process - before.process
+        (sample.writes, sample.diskTicks) = (reactor.node.disk.takeWrites(), diskTicks)
+        guard
+            let new = reactor.node.fitness.withLockedValue({ $0.tick(sample) ? $0.judgement : nil })
+        else { return }
+        reactor.peers.sendVitals()
+        guard new != judgement else { return }
+        log(new, reactor.node)
+        judgement = new
+        for other in reactor.reactors { other.loop.execute { other.balance.judgement = new } }
+    }
+
+    private func milliseconds(_ clock: clockid_t) -> Int {
+        var time = timespec()
+        clock_gettime(clock, &time)
+        return time.tv_sec * 1_000 + time.tv_nsec / 1_000_000
+    }
+
+    private func log(_ new: Judgement, _ node: NodeContext) {
+        guard new.ailment != judgement.ailment || new.badLinks != judgement.badLinks else { return }
+        if let ailment = new.ailment {
+            node.logger.warning(
+                "this node is unfit to lead, and hands its groups over",
+                metadata: ["cause": "\(ailment.text)"]
+            )
+        } else if !new.badLinks.isEmpty {
+            node.logger.warning(
+                "this node has a bad link, and hands its groups to nodes that have none",
+                metadata: ["peers": "\(new.badLinks.compactMap(node.members.node).names)"]
+            )
+        } else {
+            node.logger.notice("this node is fit to lead again")
+        }
+    }
+}
+
+extension Fitness {
+    init(of node: NodeConfiguration, _ timing: Timing) {
+        self.init(
+            of: node.id,
+            process: .random(in: 0 ... .max),
+            tickMilliseconds: timing.tick,
+            electionTicks: timing.electionTicks,
+            diskStallTicks: timing.diskStallTicks
+        )
+        bestStanding = node.leadsLast ? .lastResort : .fit
+    }
+}
+
+extension NodeContext {
+    func record(_ traffic: Traffic, to peer: NodeID) {
+        fitness.withLockedValue { $0.record(traffic, to: peer) }
+    }
+}
