@@ -22,6 +22,7 @@ from placement import Placement
 from processes import Processes
 from releases import Releases
 from resp import Connection
+from service import Service
 from snapshots import Snapshots
 from states import States
 from traffic import Traffic
@@ -49,7 +50,7 @@ class Cluster:
     def __init__(self, folder, programs, count, seed, seconds, settings, spare):
         self.folder, self.programs = folder, programs
         self.chance = random.Random(seed)
-        self.seconds = seconds
+        self.seed, self.seconds = seed, seconds
         self.nodes = [Node(number, folder, programs) for number in range(1, count + spare + 1)]
         self.members, self.spares = self.nodes[:count], self.nodes[count:]
         self.config = folder / "cluster.yaml"
@@ -69,6 +70,7 @@ class Cluster:
         self.load = Load(self)
         self.snapshots = Snapshots(self)
         self.releases = Releases(self)
+        self.service = Service(self)
         self.states = States(self)
         # The process of the clients that use HoldfastClient, once the cluster runs.
         self.library = None

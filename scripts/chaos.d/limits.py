@@ -11,16 +11,16 @@ OUT_OF_MEMORY = {-signal.SIGABRT, -signal.SIGILL, -signal.SIGTRAP, -signal.SIGSE
 
 
 class Limits(Part):
-    def cpu(self, node, share, seconds):
-        """Lets a node run for only `share` of each tenth of a second, as a container's quota does."""
+    def cpu(self, node, share, seconds, period=0.1):
+        """Lets a node run for only `share` of each period, as a container's quota does."""
         end = time.monotonic() + seconds
         stops = 0
         while time.monotonic() < end:
             node.process.send_signal(signal.SIGSTOP)
-            time.sleep((1 - share) / 10)
+            time.sleep((1 - share) * period)
             stops += is_stopped(node.process)
             node.process.send_signal(signal.SIGCONT)
-            time.sleep(share / 10)
+            time.sleep(share * period)
         self.cluster.note(f"little CPU: {node.name}, stopped {stops} times", stops > 0)
 
     def memory(self, node, seconds):

@@ -240,7 +240,7 @@ def table(results):
 def main():
     parser = argparse.ArgumentParser(prog="scripts/chaos")
     parser.add_argument("scenario", nargs="+", choices=[*SCENARIOS, "all", "short"], metavar="SCENARIO")
-    parser.add_argument("--nodes", type=int, choices=(3, 5), default=3)
+    parser.add_argument("--nodes", type=int, choices=(3, 5, 6), default=3)
     parser.add_argument("--seconds", type=float)
     parser.add_argument("--seed", type=int, default=int(time.time()))
     parser.add_argument("--repeat", type=int, default=1)

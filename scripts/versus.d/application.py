@@ -26,6 +26,7 @@ class Worker:
         self.logins: list[str] = []
         self.logouts: list[str] = []
         self.seconds: list[float] = []
+        self.ends: list[float] = []
         self.connect()
         self.ask("MSET", *(part for key in self.old for part in (key, VALUE)))
 
@@ -62,7 +63,8 @@ class Worker:
                     return
                 began = time.monotonic()
                 self.ask(*command)
-                self.seconds.append(time.monotonic() - began)
+                self.ends.append(time.monotonic())
+                self.seconds.append(self.ends[-1] - began)
                 acknowledged.append(command[1])
         raise Unfit("the run took so long that no session is left to log out")
 

@@ -16,6 +16,7 @@ from common import Unfit, run, say  # type: ignore[import]
 HERE = Path(__file__).parent
 STORES = {"redis": "Redis", "redis-wait": "Redis with `WAIT`", "holdfast": "Holdfast"}
 FAULTS = {"kill": "master killed", "freeze": "master frozen", "partition": "partition", "power": "power cut"}
+SICKNESSES = {"disk": "slow disk", "stutter": "stuttering master", "loss": "packet loss"}
 SAVES = {"no_rule": "late save", "rule": "late save, Holdfast with a rule", "xx": "late save by `SET XX`"}
 Run = dict[str, Any]
 
@@ -53,11 +54,15 @@ def column(runs: list[Run]) -> dict[str, str]:
         if own := [one for one in runs if one["fault"] == fault]:
             lost, revived, pauses = ([one[name] for one in own] for name in ("lost", "revived", "pause_seconds"))
             cells[title] = f"{sum(lost)} lost, {sum(revived)} revived, {min(pauses):.1f}–{max(pauses):.1f} s"
+    for fault, title in SICKNESSES.items():
+        if own := [one for one in runs if one["fault"] == fault]:
+            sums = {name: sum(one[name] for one in own) for name in ("lost", "revived", "slow", "judged")}
+            cells[title] = f"{sums['lost']} lost, {sums['revived']} revived, {100 * sums['slow'] / sums['judged']:.0f} % slow"
     if own := [one for one in runs if one["fault"] == "late"]:
         for way, title in SAVES.items():
             cells[title] = f"{sum(one[way] for one in own)}/{sum(one['saves'] for one in own)} revived"
-    # The library for the power cut slows writes down.
-    if times := [one["write_seconds"] for one in runs if one["fault"] not in ("power", "late")]:
+    # The library for the faults of disks slows writes down.
+    if times := [one["write_seconds"] for one in runs if one["fault"] not in ("power", "disk", "late")]:
         cells["median write before a fault"] = f"{statistics.median(times) * 1000:.1f} ms"
     return cells
 
@@ -74,7 +79,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--json", action="store_true")
     options = parser.parse_intermixed_args()
-    known = [*FAULTS, "late"]
+    known = [*FAULTS, *SICKNESSES, "late"]
     if unknown := set(options.faults) - set(known):
         parser.error(f"unknown fault '{unknown.pop()}'")
     if options.rounds < 1:

@@ -43,13 +43,20 @@ def master_named_by(node: Node) -> dict[str, str]:
 
 
 class Store(Cluster):
-    def __init__(self, folder: Path, can_lose_power: bool) -> None:
+    def __init__(self, folder: Path, fault: str) -> None:
         programs = Path(os.environ["HOLDFAST_BIN"])
         super().__init__(folder, programs, count=3, seed=0, seconds=0, settings=settings(HOLDFAST, ""), spare=0)
-        self.can_lose_power = can_lose_power
+        self.can_lose_power, self.has_slow_disk = fault == "power", fault == "disk"
         self.sentinels: dict[str, subprocess.Popen[bytes]] = {}
 
     def environment(self, node: Node) -> dict[str, str]:
+        if self.has_slow_disk and node is self.nodes[0]:
+            return {
+                "LD_PRELOAD": str(self.folder.parent / "power.so"), "DISK_FAULT_DIRECTORY": str(node.data),
+                "DISK_FAULT_ARMED": str(self.folder / "slow"), "DISK_FAULT_KIND": "hang", "DISK_FAULT_AT": "1",
+                "DISK_FAULT_CALL": "fdatasync", "DISK_FAULT_FOREVER": "1", "DISK_FAULT_MILLISECONDS": "250",
+                "DISK_FAULT_REPORT": str(self.folder / "struck"),
+            }
         if not self.can_lose_power:
             return {}
         return {

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from application import Worker
 from common import START_SECONDS, Unfit, run  # type: ignore[import]
+from node import Node  # type: ignore[import]
 from processes import is_stopped  # type: ignore[import]
 from stores import Holdfast, Redis, Store
 
@@ -22,6 +23,8 @@ from stores import Holdfast, Redis, Store
 WORKERS = 6
 FAULT_SECONDS = 4
 LATE_SAVES = 100
+# A sickness lasts twice as long, and its second half is judged.
+SICK_SECONDS, SLOW_SECONDS = 10, 0.15
 POWER_CUT_CODE = 99
 
 
@@ -36,6 +39,20 @@ def cut_power(store: Store) -> None:
     store.can_lose_power = False
     for node in store.nodes:
         store.start(node)
+
+
+def sicken(fault: str, store: Store, master: Node) -> None:
+    if fault == "stutter":
+        store.limits.cpu(master, 0.5, 2 * SICK_SECONDS, 0.6)
+    elif fault == "disk":
+        (store.folder / "slow").touch()
+        time.sleep(2 * SICK_SECONDS)
+        (store.folder / "slow").unlink()
+        store.note("slow disk", (store.folder / "struck").exists())
+    else:
+        store.network.drop(None, master, percent=20)
+        time.sleep(2 * SICK_SECONDS)
+        store.network.heal("loss")
 
 
 def inject(fault: str, store: Store, workers: list[Worker]) -> None:
@@ -66,6 +83,8 @@ def inject(fault: str, store: Store, workers: list[Worker]) -> None:
         store.network.heal("partition")
     elif fault == "power":
         cut_power(store)
+    elif fault != "late":
+        sicken(fault, store, master)
     if not all(had_effect for _, had_effect in store.faults):
         raise Unfit("the fault had no effect")
     store.wait(store.is_ready, "the cluster has not recovered")
@@ -81,6 +100,7 @@ def measure(fault: str, store: Store, is_waiting: bool) -> dict[str, float]:
             # The fault must not always meet the same phase of the servers' timers.
             time.sleep(random.uniform(1, 2))
             calm = [seconds for worker in workers for seconds in worker.seconds]
+            began = time.monotonic()
             inject(fault, store, workers)
         finally:
             stop.set()
@@ -96,7 +116,12 @@ def measure(fault: str, store: Store, is_waiting: bool) -> dict[str, float]:
         }
     logins = [key for worker in workers for key in worker.logins]
     logouts = [key for worker in workers for key in worker.logouts]
+    judged = [
+        seconds for worker in workers for end, seconds in zip(worker.ends, worker.seconds, strict=True)
+        if end - began > SICK_SECONDS and end - seconds - began < 2 * SICK_SECONDS
+    ]
     return {
+        "judged": len(judged), "slow": sum(seconds > SLOW_SECONDS for seconds in judged),
         "logins": len(logins), "lost": len(logins) - first.ask("EXISTS", *logins),
         "logouts": len(logouts), "revived": first.ask("EXISTS", *logouts),
         "pause_seconds": max(max(worker.seconds) for worker in workers), "write_seconds": statistics.median(calm),
@@ -109,7 +134,7 @@ def main(name: str, fault: str, folder: str) -> None:
     try:
         run("mount", "-t", "tmpfs", "tmpfs", "/run")
         run("ip", "link", "set", "lo", "up")
-        with (Holdfast if name == "holdfast" else Redis)(Path(folder), fault == "power") as store:
+        with (Holdfast if name == "holdfast" else Redis)(Path(folder), fault) as store:
             print(json.dumps(measure(fault, store, name == "redis-wait")))
     except Unfit as error:
         sys.exit(f"{name}, {fault}: {error}")

@@ -3,5 +3,7 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.disks.flip_bit(cluster.any())
+        node = cluster.any()
+        with cluster.service.beside(node, pause=3):
+            cluster.disks.flip_bit(node)
         cluster.sleep(1, 3)

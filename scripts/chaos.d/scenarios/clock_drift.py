@@ -13,3 +13,6 @@ def run(cluster):
             cluster.network.cut([leader], followers)
             cluster.sleep(2, 3)
             cluster.network.heal("partition")
+            # A node that keeps failing would not lead again for minutes.
+            cluster.wait_until_ready()
+            cluster.processes.restart(leader)

@@ -3,4 +3,6 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.clocks.shift(cluster.any(), cluster.chance.choice([-3600, 3600]), 10)
+        node = cluster.any()
+        with cluster.service.beside(node, pause=3):
+            cluster.clocks.shift(node, cluster.chance.choice([-3600, 3600]), 10)

@@ -4,8 +4,9 @@
 def run(cluster):
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.processes.crash(leader)
-        cluster.sleep(0, 3)
+        with cluster.service.beside(leader):
+            cluster.processes.crash(leader)
+            cluster.sleep(0, 3)
         cluster.processes.start(leader)
         cluster.wait_until_ready()
         cluster.sleep(0, 2)

@@ -3,4 +3,6 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.disks.spoil([cluster.leader()], "error", 3)
+        node = cluster.leader()
+        with cluster.service.beside(node, pause=3):
+            cluster.disks.spoil([node], "error", 3)

@@ -8,4 +8,5 @@ def run(cluster):
 
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.disks.spoil([leader], "hang", 10, meanwhile=wait_for_another, DISK_FAULT_MILLISECONDS=8000)
+        with cluster.service.beside(leader, pause=3):
+            cluster.disks.spoil([leader], "hang", 10, meanwhile=wait_for_another, DISK_FAULT_MILLISECONDS=8000)

@@ -3,4 +3,6 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.disks.spoil([cluster.any()], "hang", 8, DISK_FAULT_MILLISECONDS=200, DISK_FAULT_FOREVER=1)
+        node = cluster.any()
+        with cluster.service.beside(node, pause=3):
+            cluster.disks.spoil([node], "hang", 8, DISK_FAULT_MILLISECONDS=200, DISK_FAULT_FOREVER=1)

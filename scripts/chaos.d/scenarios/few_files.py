@@ -3,5 +3,7 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.limits.files(cluster.leader(), 5)
+        node = cluster.leader()
+        with cluster.service.beside(node):
+            cluster.limits.files(node, 5)
         cluster.sleep(1, 3)

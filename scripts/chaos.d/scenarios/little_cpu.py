@@ -4,5 +4,6 @@
 def run(cluster):
     node = cluster.leader()
     while cluster.goes_on():
-        cluster.limits.cpu(node, 0.2, 5)
+        with cluster.service.beside(node, pause=3):
+            cluster.limits.cpu(node, 0.2, 5)
         node = cluster.any()

@@ -3,6 +3,8 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.limits.memory(cluster.leader(), 10)
+        node = cluster.leader()
+        with cluster.service.beside(node):
+            cluster.limits.memory(node, 10)
         cluster.wait_until_ready()
         cluster.sleep(1, 3)

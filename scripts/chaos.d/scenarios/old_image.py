@@ -3,5 +3,7 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.disks.restore_old_copy(cluster.follower(), cluster.chance.uniform(1, 5))
+        node = cluster.follower()
+        with cluster.service.beside(node, pause=3):
+            cluster.disks.restore_old_copy(node, cluster.chance.uniform(1, 5))
         cluster.sleep(1, 3)

@@ -5,7 +5,9 @@ def run(cluster):
     cluster.network.require()
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.network.cut([leader], [cluster.chance.choice(cluster.others(leader))])
-        cluster.sleep(2, 6)
+        other = cluster.chance.choice(cluster.others(leader))
+        with cluster.service.beside(leader, other, pause=3):
+            cluster.network.cut([leader], [other])
+            cluster.sleep(2, 6)
         cluster.network.heal("partial partition")
         cluster.sleep(1, 2)

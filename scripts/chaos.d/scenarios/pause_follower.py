@@ -3,5 +3,7 @@
 
 def run(cluster):
     while cluster.goes_on():
-        cluster.processes.pause(cluster.follower(), cluster.chance.uniform(1, min(60, cluster.seconds / 2)))
+        node = cluster.follower()
+        with cluster.service.beside(node, pause=3):
+            cluster.processes.pause(node, cluster.chance.uniform(1, min(60, cluster.seconds / 2)))
         cluster.sleep(1, 3)

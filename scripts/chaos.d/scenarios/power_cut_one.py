@@ -4,5 +4,6 @@
 def run(cluster):
     node = cluster.leader()
     while cluster.goes_on():
-        cluster.disks.cut_power([node])
+        with cluster.service.beside(node, pause=3):
+            cluster.disks.cut_power([node])
         node = cluster.any()

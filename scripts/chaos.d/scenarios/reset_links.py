@@ -9,10 +9,11 @@ def run(cluster: Cluster) -> None:
     cluster.network.require()
     while cluster.goes_on():
         with cluster.keeping_leader() as leader:
-            for _ in range(cluster.chance.choice([1, 8])):
-                for other in cluster.others(leader):
-                    cluster.network.reset(other, leader)
-                    cluster.network.reset(leader, other)
-                cluster.sleep(0.15, 0.3)
-                cluster.network.heal("reset links")
+            with cluster.service.beside(leader):
+                for _ in range(cluster.chance.choice([1, 8])):
+                    for other in cluster.others(leader):
+                        cluster.network.reset(other, leader)
+                        cluster.network.reset(leader, other)
+                    cluster.sleep(0.15, 0.3)
+                    cluster.network.heal("reset links")
             cluster.sleep(1)

@@ -4,6 +4,7 @@
 def run(cluster):
     while cluster.goes_on():
         for node in cluster.members:
-            cluster.processes.stop(node)
-            cluster.processes.start(node)
-            cluster.wait_until_ready()
+            with cluster.service.beside(node, pause=2):
+                cluster.processes.stop(node)
+                cluster.processes.start(node)
+                cluster.wait_until_ready()

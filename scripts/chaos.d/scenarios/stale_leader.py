@@ -5,10 +5,11 @@ def run(cluster):
     cluster.network.require()
     while cluster.goes_on():
         leader = cluster.leader()
-        cluster.network.cut([leader], cluster.others(leader))
-        # Clients wait for their replies a little longer.
-        cluster.processes.pause(leader, 3)
-        cluster.sleep(2)
+        with cluster.service.beside(leader, pause=3):
+            cluster.network.cut([leader], cluster.others(leader))
+            # Clients wait for their replies a little longer.
+            cluster.processes.pause(leader, 3)
+            cluster.sleep(2)
         cluster.network.heal("partition")
         cluster.wait_until_ready()
         cluster.sleep(1)
