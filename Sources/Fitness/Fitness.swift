@@ -256,7 +256,8 @@ package struct Fitness: Sendable {
             // Two nodes suspect each other if the link between them keeps failing.
             let isFlapping = isSuspect && accusers == [peer.id] && peer.vitals?.ailment == nil
             if isFlapping { peers[index].badLink.restart(at: now) }
-            if vitals.ailment == nil, peer.badLink.isRunning(at: now) {
+            // Every other ailment also makes good links look bad.
+            if [nil, .slowDisk].contains(vitals.ailment), peer.badLink.isRunning(at: now) {
                 new.badLinks.append(peer.id)
             }
             let standing = max(peer.vitals?.standing ?? .fit, isSuspect ? .unfit : .fit)
@@ -268,7 +269,7 @@ package struct Fitness: Sendable {
                 new.shakyPeers.append(peer.id)
             }
         }
-        if !hasWitnesses { new.shakyPeers = [] }
+        if !hasWitnesses || isMajority(new.shakyPeers.count) { new.shakyPeers = [] }
         let isUnfit = new.ailment != nil || isDiskStuck
         new.standing = max(bestStanding, isUnfit ? .unfit : new.badLinks.isEmpty ? .fit : .badLink)
         let fit = peers.count { ($0.vitals?.standing ?? ($0.isAlive ? .fit : .stopping)) < .unfit }

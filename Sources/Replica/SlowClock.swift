@@ -11,7 +11,8 @@ struct SlowClock: Sendable {
     private var allowed: UInt64 = 0
     private(set) var time = MachineTime.zero
 
-    /// Never gains on `reference`, the right time: a fast monotonic clock would end sessions early.
+    /// Runs no faster than `reference` or the monotonic clock, so that a timeout can elapse early
+    /// only while both run fast.
     mutating func advance(to now: Instant, beside reference: MachineTime) {
         defer { last = (reference, now) }
         guard let start else { return }
@@ -22,6 +23,8 @@ struct SlowClock: Sendable {
         allowed += min(step, .max - allowed)
         let elapsed = min(allowed, now.milliseconds(since: start.at) * 15 / 16)
         time = start.time.advanced(by: Milliseconds(elapsed))
+        // What one clock has gained on the other must not be spent much later, as a jump.
+        if now.milliseconds(since: start.at) >= 1_000 { (self.start, allowed) = ((time, now), 0) }
     }
 
     /// Continues from this time, unless the clock has reached it already.

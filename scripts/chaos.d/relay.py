@@ -27,10 +27,10 @@ class Relay(threading.Thread):
         self.stopping = threading.Event()
         self.start()
 
-    def connect(self, nodes):
+    def connect(self, nodes, far=None):
         self.devices = {socket.inet_aton(node.host): self.create_device(node) for node in nodes}
         for node in nodes:
-            for peer in set(nodes) - {node}:
+            for peer in set(nodes) - {node} if far in (None, node) else {far}:
                 run("ip", "-n", node.name, "route", "add", peer.host, "dev", "relay", "src", node.host)
 
     @staticmethod

@@ -50,7 +50,7 @@ enum Strings {
         .init(
             "SETNX key value",
             "Sets the value of a key if the key does not exist.",
-            [.grows, .fast],
+            [.grows, .fast, .locks],
             handling: .setIfAbsent,
             price: .store(),
             write: setnx
@@ -376,11 +376,13 @@ extension SetValue {
 }
 
 extension Call {
-    /// Whether it creates a small key for at most an hour, as middlewares do to lock a session.
+    /// Whether it creates a small key, as middlewares do to lock a session: one that expires within
+    /// an hour, or whose name ends in "lock". Other lasting keys would use up the room for locks.
     package var takesLock: Bool {
         guard command.flags.contains(.locks), byteCount <= 512, let set = try? SetValue(self),
-            set.condition == .ifAbsent, case .to(.after(let time)) = set.expiry
+            set.condition == .ifAbsent
         else { return false }
-        return time <= .seconds(3_600)
+        if case .to(.after(let time)) = set.expiry, time <= .seconds(3_600) { return true }
+        return set.key.suffix(4).elementsEqual("lock".utf8) { $0 | 0x20 == $1 }
     }
 }

@@ -66,6 +66,7 @@ extension Replica {
         }
         guard proposals.waiting.count > 0 else { return }
         admission.situation = WriteAdmission.Situation(
+            space: space,
             node: node,
             logRoom: memoryLimit?.logRoom ?? .unlimited,
             reserved: reserved,
@@ -78,10 +79,7 @@ extension Replica {
         while bytes < Limits.pricedBytesPerPass, admission.hasTime,
             var write = proposals.waiting.first
         {
-            // The disk may have filled up while the write waited.
-            let hasSpace = space.admits(write.command)
-            if !hasSpace { admission.longQuote = nil }
-            switch hasSpace ? admission.decide(&write, in: machine) : .refuse(.noSpace) {
+            switch admission.decide(&write, in: machine) {
             case .undecided: return
             case .wait: return proposals.pause = .commit
             case .waitForSnapshot:

@@ -1,6 +1,7 @@
 // Decides, before a leader proposes a write, whether it fits. The first rule that objects wins:
 //
 //     rule     the write waits while                      it is refused if
+//     disk                                                the disk has filled up while it waited
 //     log      the snapshots are behind (`LogBudget`)     it has waited for its whole time limit
 //     flight   unapplied writes may take the same room
 //     work     much work is logged and not yet applied    it is expensive, and has waited long
@@ -45,6 +46,7 @@ struct WriteAdmission: Sendable {
 
     /// What the rules know besides the state. The replica sets it for each pass of a turn.
     struct Situation: Sendable {
+        var space = SpaceLevel.ample
         var node: Allowance?
         var logRoom = LogRoom.unlimited
         var reserved = Reservation()
@@ -79,6 +81,7 @@ struct WriteAdmission: Sendable {
         let isLong = command.transaction?.pricingWeight ?? 0 > Limits.pricedWeightPerTurn
         let worst = isLong ? Price(added: .max) : Self.worstPrice(of: command)
         var own = Reservation(writes: 1)
+        if let verdict = diskRule(command) { return verdict }
         if let verdict = logRule(write) { return verdict }
         if let verdict = flightRule(worst.added) { return verdict }
         if let verdict = workRule(write, worst, isLong: isLong, &own, machine) { return verdict }
@@ -95,6 +98,12 @@ struct WriteAdmission: Sendable {
     }
 
     // MARK: Rules
+
+    private mutating func diskRule(_ command: Command) -> Verdict? {
+        guard !situation.space.admits(command) else { return nil }
+        longQuote = nil
+        return .refuse(.noSpace)
+    }
 
     private func logRule(_ write: WaitingWrite) -> Verdict? {
         let room = situation.logRoom

@@ -90,13 +90,14 @@ struct ReliefTests {
 
     @Test("at the limit, sessions can still be locked, within a bound", arguments: [false, true])
     mutating func locks(isShare: Bool) throws {
-        func set(_ key: Int, _ options: String...) throws -> Command {
-            let words = ["SET", "\(key)_LOCK", String(repeating: "x", count: 400)] + options
+        func set(_ key: some CustomStringConvertible, _ options: String...) throws -> Command {
+            let words = ["SET", "\(key)", String(repeating: "x", count: 400)] + options
             return .call(try #require(Call(words.map(bytes))))
         }
         #expect(send([try set(0)]) == 0)
         try limit(to: 1, isShare: isShare)
         #expect(send([try set(1, "NX", "PX", "30000"), try set(2, "EX", "10", "nx")]) == 0)
+        #expect(send([try set("a_LOCK", "NX"), try set("a:lock", "NX", "EX", "7200")]) == 0)
         let others = [try set(3, "NX"), try set(4, "EX", "10"), try set(5, "NX", "EX", "7200")]
         #expect(send(others) == 3)
         #expect(send(try (6..<6_000).map { try set($0, "NX", "EX", "600") }) > 1_000)

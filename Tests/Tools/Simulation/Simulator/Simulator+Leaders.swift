@@ -100,6 +100,10 @@ extension Simulator {
     func checkStamp(_ time: MachineTime, of node: SimNode) {
         let trueTime = NodeClock.correctTime(at: now)
         let stampError = time.difference(from: trueTime).count * Time.millisecond
+        if stampError > stampErrorMax {
+            let own = node.process?.clock.time ?? time
+            logTrace("\(node.number) stamps \(time) at \(trueTime); its clock has \(own)")
+        }
         stampErrorMax = max(stampErrorMax, stampError)
         // The error accumulated so far by a clock with the maximum drift.
         let drift = now / 1_000_000 * options.clocks.driftPPMMax.magnitude
