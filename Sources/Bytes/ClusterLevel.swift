@@ -73,4 +73,8 @@ extension ClusterLevel {
     package static var trimmedRecords: Self { fifth }
     /// An application's share also covers its scripts, user agents and marks of session keys.
     package static var wholeShares: Self { fifth }
+    /// A save is logged as its difference from the stored value.
+    package static var patches: Self { fifth }
+    /// A policy can choose how often uses are logged.
+    package static var touchIntervals: Self { fifth }
 }

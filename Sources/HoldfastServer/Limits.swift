@@ -209,6 +209,8 @@ enum Limits {
     static let noticeTicks = 100
     /// Ticks between updates of the `StatusBoard`.
     static let publishTicks = 5
+    /// Each reactor wakes with each tick, and all share one thread for the log.
+    static let defaultReactorsMax = 16
     /// Microseconds before startup retries a failed read: a network disk may be briefly
     /// unavailable.
     static let rereadDelay: UInt32 = 1_000_000

@@ -83,6 +83,12 @@ package enum Limits {
     /// An automatic snapshot waits until the log has grown by an eighth of the state's size. Such
     /// snapshots therefore write at most about eight times as much as the log.
     package static let snapshotCostRatio = 8
+    /// The same for large values, which replay quickly, while memory and disk have room.
+    static let roomyCostRatio = 2
+    /// Further bytes of a command add little to the time of its replay.
+    static let replayedCommandBytes = 512
+    /// Roughly how much faster a byte is copied than one of a small command is replayed.
+    static let copySpeedup = 128
     /// Ticks between two periodic checks for a snapshot; a minute by default. These checks use a
     /// lower threshold, so that quiet groups also free their in-memory log.
     static let periodicSnapshotTicks = 1_200

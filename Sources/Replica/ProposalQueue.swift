@@ -167,6 +167,14 @@ struct ProposalQueue: Sendable {
 
     // MARK: Proposing
 
+    /// Lets `encode` choose the form of each queued write, if any is a large save.
+    mutating func encodeSaves(_ encode: ([Command]) -> [Command]) {
+        guard queued.contains(where: { Patcher.isLargeSave($0.command) }) else { return }
+        for (index, command) in encode(queued.map(\.command)).enumerated() {
+            queued[index].command = command
+        }
+    }
+
     /// Returns the next entry to propose in tick `tick` at `time`, with as many queued commands
     /// as fit. `nil` if there are none.
     mutating func nextProposal(

@@ -51,7 +51,9 @@ extension Replica {
             applyBudget = currentEntry == nil ? applyBudget - 1 : 0
             let entry = raft.log[applied.next]
             if currentEntry == nil { onApply?(.entry(entry.position)) }
+            var commands = 1
             if var current = currentEntry.take() ?? begin(entry, &effects) {
+                commands = current.commands.count
                 guard applyCommands(of: &current, &effects) else { return currentEntry = current }
                 resumeValidations(of: current.waiters, &effects)
             } else if isStopped {
@@ -60,7 +62,7 @@ extension Replica {
             onApply?(.finished)
             applied = applied.next
             if proposals.pause == .commit { proposals.pause = nil }
-            snapshots.recordApplied(bytes: entry.payloadBytes)
+            snapshots.recordApplied(bytes: entry.payloadBytes, commands: commands)
             if applied == checkpoints.next { recordStateDigest() }
         }
     }
@@ -164,6 +166,10 @@ extension Replica {
         _ entry: inout EntryInProgress,
         _ effects: inout ReplicaEffects
     ) -> Outcome? {
+        if command.isPatch, let whole = inspect({ $0.machine.restored(command) }) {
+            snapshots.recordPatch(restoring: whole.byteCount)
+            return run(whole, &entry, &effects)
+        }
         guard let limit = tuning.stepsPerCommandMax else { return machine.apply(command) }
         let charge = machine.charge(for: command, limit: limit)
         guard charge > limit, entry.position != suspectedEntry else {

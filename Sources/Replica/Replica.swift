@@ -21,6 +21,7 @@
 //   +Level           enforces and raises the cluster level (feature version)
 //   +Memory          lets writes wait, or refuses them, and frees history
 //   +Placement       drops the replica of a group that has moved away
+//   +Proposing       turns the queued writes into entries
 //   +Reads           serves reads and validations
 //   +Snapshots       creates and loads snapshots
 //
@@ -55,6 +56,7 @@ package struct Replica: Sendable {
     var stepsBeforeTurn = 0
     var admission = WriteAdmission()
     var relief = MemoryRelief()
+    var patcher = Patcher()
     /// The tombstones and records of devices that this replica has removed early.
     package internal(set) var trimmedCount = 0
     /// The memory of the state that was given up for a snapshot, until that is loaded.
@@ -105,6 +107,8 @@ package struct Replica: Sendable {
     /// The group's time of day in the latest turn: the node's, unless the log is ahead of that.
     package private(set) var time = MachineTime.zero
     var loggedTime = SlowClock()
+    /// The last tick in which this node has proposed an entry only for its time.
+    var timeEntryTick: Int?
 
     /// The output of the Raft node that this turn has not processed yet.
     var raftEffects = Effects()
@@ -349,57 +353,6 @@ package struct Replica: Sendable {
     }
 
     var isStopped: Bool { stopReason != nil }
-
-    private mutating func proposeQueued(at now: MachineTime, _ effects: inout ReplicaEffects) {
-        raiseLevelIfNew()
-        admitWaitingWrites(&effects)
-        let canProposeTime = !proposals.hasQueued && space != .exhausted
-        if canProposeTime, isTimeEntryDue(at: now) { proposals.enqueueTimeEntry() }
-        while let proposal = proposals.nextProposal(at: now, tick: ticks) {
-            guard isReadableByAll(proposal.decoded) else {
-                for token in proposals.refused(proposal.token).tokens {
-                    effects.answer(token, .unreadableEntry)
-                }
-                continue
-            }
-            raft.step(.propose(proposal.payload, proposal.token), into: &raftEffects)
-            processProposalResults(&effects)
-        }
-    }
-
-    /// Whether an idle leader must propose an entry without commands, whose timestamp expires the
-    /// records that are due. Otherwise they would wait for the next write. Not needed while another
-    /// proposal is pending.
-    private func isTimeEntryDue(at now: MachineTime) -> Bool {
-        guard let deadline = machine.nextDeadline else { return false }
-        return deadline <= now && !proposals.hasPending(in: raft.term)
-    }
-
-    /// Marks accepted proposals as pending, and answers the clients of refused ones.
-    private mutating func processProposalResults(_ effects: inout ReplicaEffects) {
-        for accepted in raftEffects.accepted {
-            proposals.accepted(accepted)
-        }
-        // The refused proposal may have been the one that raises the level: allow another.
-        if !raftEffects.refused.isEmpty { levelProposalTerm = .zero }
-        for (token, reason) in raftEffects.refused {
-            let waiters = proposals.refused(token)
-            for request in waiters.tokens {
-                effects.answer(request, Self.answer(to: reason))
-            }
-        }
-        raftEffects.accepted.clear()
-        raftEffects.refused.clear()
-    }
-
-    private static func answer(to refusal: RaftCore.Refusal) -> Answer {
-        switch refusal {
-        case .notLeader(let leader): leader.map { .redirect($0) } ?? .noLeader
-        // The target takes over within an election timeout, and the client's retry reaches it.
-        case .transferring: .noLeader
-        case .overloaded: .overloaded
-        }
-    }
 
     /// Restores a snapshot and applies committed entries first, so that reads see them.
     private mutating func processRaftEffects(

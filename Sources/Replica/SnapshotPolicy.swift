@@ -28,6 +28,8 @@ struct SnapshotPolicy: Sendable {
     private var baseIndex: LogIndex
     /// The payload bytes applied since `baseIndex`.
     private var appliedBytes = 0
+    /// The work of replaying them at startup, as the bytes of small commands that take as long.
+    private var replayBytes = 0
     /// The log that the latest snapshot replaces.
     private var replacedBytes = 0
 
@@ -91,11 +93,14 @@ struct SnapshotPolicy: Sendable {
             isPeriodicCheck ? min(bytesThreshold, Limits.periodicSnapshotBytes) : bytesThreshold
         if isOverBudget { bytesNeeded = 0 }
         let entries = applied.distance(from: baseIndex)
-        guard entries >= entriesThreshold || (appliedBytes >= bytesNeeded && entries > 0) else {
+        let bytes = max(appliedBytes, replayBytes)
+        guard entries >= entriesThreshold || (bytes >= bytesNeeded && entries > 0) else {
             return false
         }
 
-        return isOverBudget || LogUse(log: logBytes(at: applied), state: stateBytes).isWorthSnapshot
+        let replay = replayBytes + entries * Limits.entryOverheadBytes
+        return isOverBudget || replay >= stateBytes / Limits.snapshotCostRatio
+            || logBytes(at: applied) >= stateBytes / Limits.roomyCostRatio
     }
 
     /// Returns whether a due snapshot may be postponed for a follower that still needs the log.
@@ -138,7 +143,13 @@ struct SnapshotPolicy: Sendable {
     // MARK: Events
 
     /// Counts the payload of an applied entry.
-    mutating func recordApplied(bytes count: Int) { appliedBytes += count }
+    mutating func recordApplied(bytes count: Int, commands: Int = 1) {
+        appliedBytes += count
+        replayBytes += min(count, max(1, commands) * Limits.replayedCommandBytes)
+    }
+
+    /// A patch is short, but its replay copies the whole value.
+    mutating func recordPatch(restoring bytes: Int) { replayBytes += bytes / Limits.copySpeedup }
 
     /// The memory of the log, including the part that an unfinished snapshot replaces.
     func heldLogBytes(at applied: LogIndex) -> Int {
@@ -176,6 +187,7 @@ struct SnapshotPolicy: Sendable {
     private mutating func measureGrowth(from index: LogIndex) {
         baseIndex = index
         appliedBytes = 0
+        replayBytes = 0
         postponedTick = nil
         isOverBudget = false
     }

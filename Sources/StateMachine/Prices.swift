@@ -117,7 +117,7 @@ extension StateMachine {
             .challenge, .prove, .bind:
             return oneSession
         case .oldCall, .firstUse, .setPolicy, .endPolicy, .user, .keepTogether, .time,
-            .attest, .raiseLevel, .report, .sessionKeys, .trim, .applications:
+            .attest, .raiseLevel, .report, .sessionKeys, .trim, .applications, .patch:
             return request
         }
     }
@@ -211,10 +211,12 @@ extension Command {
                 for key in call.keys { hashes.append(state.keyspace.hash(key.name)) }
             }
             return hashes
+        case .patch(let patch): return Command.call(patch.call).footprint(in: state)
         case .create(let create): return [state.keyspace.hash(create.subject)]
         case .revokeAll(let revoke): return [state.keyspace.hash(revoke.subject)]
         case .renew, .revoke, .rotate, .refresh, .setFields, .unsetFields, .takeField, .lock,
-            .unlock, .challenge, .prove, .bind, .handOver, .adopt:
+            .unlock, .challenge, .prove, .bind, .handOver, .adopt, .touch, .firstUse, .visit,
+            .misuse, .time, .attest, .report:
             return []
         default: return nil
         }

@@ -243,7 +243,7 @@ extension Command {
         case .call, .transaction, .script, .create, .renew, .revoke, .revokeAll, .setFields,
             .unsetFields, .takeField,
             .rotate, .refresh, .handOver, .adopt, .changeSubject, .lock, .unlock, .challenge,
-            .prove, .bind, .forget, .limited:
+            .prove, .bind, .forget, .limited, .patch:
             true
         case .touch, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
             .raiseLevel, .keepTogether, .audited, .report, .forwarded, .sessionKeys, .trim, .visit,

@@ -55,13 +55,12 @@ extension StateMachine {
     }
 
     /// Returns the newest events of some kinds, newest first.
-    package func newestEvents(
-        limit: Int,
-        where matches: (SessionEvent.Kind, _ reason: UnsafeRawBufferPointer) -> Bool
-    )
-        -> [SessionEvent]
-    {
-        events.newest(limit, in: Array(events.chunks.indices)) { matches($0.kind, $0.reason) }
+    package func newestEvents(limit: Int, of topics: [EventTopic]) -> [SessionEvent] {
+        let bits = topics.reduce(0) { $0 | $1.bit }
+        let chunks = events.chunks.indices.filter { events.chunks[$0].topics & bits != 0 }
+        return events.newest(limit, in: chunks) {
+            EventTopic($0.kind, reason: $0.reason).bit & bits != 0
+        }
     }
 
     /// The id of the most recent event.

@@ -114,6 +114,7 @@ package struct StateMachine: Sendable {
 
     /// Applies one command at machine time.
     package mutating func apply(_ command: Command) -> Outcome {
+        if command.isPatch, let whole = restored(command) { return apply(whole) }
         if case .audited(let change, let requester) = command {
             return apply(change, by: requester)
         }
@@ -123,6 +124,7 @@ package struct StateMachine: Sendable {
         defer { settleSessionKeys() }
         switch command {
         case .call(let call): return .reply(keyspace.apply(call))
+        case .patch: return .reply(RESPValue(.missingBase))
         case .oldCall(let call): return .reply(call.run(in: &keyspace))
         case .transaction(let transaction): return .reply(keyspace.apply(transaction))
         case .script(let effects, let reply):

@@ -41,6 +41,52 @@ struct TouchTests {
         return entries
     }
 
+    @Test("expiring keys cause one entry in a tick, however many turns it has")
+    func oneTimeEntryInATick() {
+        var (group, leader) = Self.groupWithSession()
+        for number in 1...20 {
+            group.write(redis("PSETEX", "\(number)", "\(number)", ""), at: leader)
+        }
+        let start = group[leader].raft.log.last.index
+        for _ in 1...20 {
+            group.advance(by: Milliseconds(1))
+            _ = group.submit(.read, at: leader)
+            group.settle()
+        }
+        #expect(group[leader].raft.log.last.index == start.next)
+        group.tickAll()
+        #expect(group[leader].machine.gauges.values == 0)
+    }
+
+    @Test(
+        "a policy's interval spares touches, and no change of it ends a session early",
+        arguments: [0, 30, 600] as [UInt16]
+    )
+    func interval(later: UInt16) {
+        var group = Group()
+        let leader = group.electAtLatestLevel()
+        var policy = SessionPolicy(name: bytes("default"), revision: 1)
+        policy.touchSeconds = 600
+        group.write(.setPolicy(policy), at: leader)
+        group.write(login(1, idle: Self.idle), at: leader)
+        group.advance(by: .seconds(39))
+        let machine = group[leader].machine
+        #expect(machine.validate(proof(1), now: group.now).followUp == .answer)
+        #expect(
+            machine.validate(proof(1), now: group.now.advanced(by: .seconds(1))).followUp
+                == .logTouch
+        )
+        (policy.revision, policy.touchSeconds) = (2, later)
+        group.write(.setPolicy(policy), at: leader)
+        #expect(
+            group[leader].machine.session(handle(1))?.deadline
+                == group.now.advanced(by: .seconds(161))
+        )
+        group.write(.touch([handle(1)]), at: leader)
+        let span = Milliseconds.seconds(160 + UInt64(min(40, max(10, later))))
+        #expect(group[leader].machine.session(handle(1))?.deadline == group.now.advanced(by: span))
+    }
+
     @Test
     func aFreshUseIsAPureRead() throws {
         var (group, leader) = Self.groupWithSession()

@@ -238,6 +238,7 @@ private struct Histories {
             case .audited: "audited"
             case .forwarded: "forwarded"
             case .limited: "limited"
+            case .patch: "patch"
             case .applications, .endApplication: "applications"
             case .report: "report"
             case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
@@ -354,7 +355,7 @@ struct ModelTests {
         var uses = 0
         for number in 0..<30 {
             let idle = UInt64(1 + random.below(2_000_000)) >> UInt64(random.below(20)) + 1
-            let granularity = TouchRule.granularity(idle: Milliseconds(idle)).count
+            let granularity = TouchRule(idle: Milliseconds(idle)).granularity.count
             let lifetime = idle * UInt64(1 + random.below(20))
             leader.machine.at(clock)
             _ = leader.machine.apply(
@@ -391,15 +392,15 @@ struct ModelTests {
         ]
         for (count, granularity) in cases {
             let idle = Milliseconds(count)
-            #expect(TouchRule.granularity(idle: idle) == Milliseconds(granularity))
+            #expect(TouchRule(idle: idle).granularity == Milliseconds(granularity))
             let start = MachineTime.test(0)
             for (later, isDue) in [(granularity - 1, false), (granularity, true)] {
                 let now = MachineTime.test(later)
-                #expect(TouchRule.isTouchDue(lastTouch: start, idle: idle, now: now) == isDue)
+                #expect(TouchRule(idle: idle).isTouchDue(lastTouch: start, now: now) == isDue)
             }
             // A leader whose clock is behind the log has nothing to log.
-            #expect(!TouchRule.isTouchDue(lastTouch: start, idle: idle, now: .zero))
+            #expect(!TouchRule(idle: idle).isTouchDue(lastTouch: start, now: .zero))
         }
-        #expect(TouchRule.deadline(lastTouch: .test(0), idle: Milliseconds(.max)) == .latest)
+        #expect(TouchRule(idle: Milliseconds(.max)).deadline(lastTouch: .test(0)) == .latest)
     }
 }

@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+import real
 from harness import Failed, say
 from load import Figures, Load, Routes, Target, ask, at_port, one_port, spread_targets
 from servers import Cluster, SingleNode, redis, redis_raft, replicated_redis, running
@@ -180,6 +181,9 @@ def measure(options: argparse.Namespace) -> tuple[dict[str, object], list[str]]:
                 report[f"{name}-{row.test}-ratio"] = found["ratio"]
     report["cases"] = cases
     lines = list(table(medians, texts))
+    if not options.seconds and not options.least_requests:
+        figures, headline = real.measure(options, ("pages", "sessions"))
+        report, lines = report | figures, [*headline, "", *lines]
     if options.etcd:
         report["etcd-set"] = etcd_writes(options)
         lines.append(f"etcd, three nodes: {report['etcd-set']} writes a second (etcdctl check perf, 1,000 clients)")

@@ -21,6 +21,7 @@ import latency  # noqa: E402
 import logins  # noqa: E402
 import memory  # noqa: E402
 import pipelines  # noqa: E402
+import real  # noqa: E402
 import snapshots  # noqa: E402
 import surface  # noqa: E402
 import tls  # noqa: E402
@@ -63,7 +64,7 @@ def parse():
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
     modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth,
-               freeze, counts)
+               freeze, counts, real)
     for module in modules:
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     parser.add_argument("--against", type=lambda text: pathlib.Path(text).absolute())
@@ -76,13 +77,13 @@ def parse():
         parser.error("--bars needs --redisraft")
     if options.plain and options.module is not bars:
         parser.error("--plain needs --bars")
-    if options.against and options.module not in (against, bars):
-        parser.error("--against stands alone or with --bars")
-    if options.seconds and options.module not in (comparison, against, bars):
-        parser.error("--seconds is only for the comparison, --against and --bars")
+    if options.against and options.module not in (against, bars, real):
+        parser.error("--against stands alone, or with --bars or --real")
+    if options.seconds and options.module not in (comparison, against, bars, real):
+        parser.error("--seconds is only for the comparison, --against, --bars and --real")
     if options.plot and options.module is not latency:
         parser.error("--plot needs --latency")
-    if (options.only or options.match or options.keep) and options.module is not counts:
+    if (options.only or options.match and options.module is not real or options.keep) and options.module is not counts:
         parser.error("--only, --match and --keep need --counts")
     return options
 

@@ -79,11 +79,12 @@ class Register(Shared):
     def use(self, client):
         value = next(self.values)
         kind = client.chance.choice(client.register_calls)
+        text = self.page(value) if self.number % 2 else value
         words = {
             "get": ["GET", self.name],
-            "set": ["SET", self.name, value],
-            "set-absent": ["SET", self.name, value, "NX"],
-            "swap": ["SET", self.name, value, "GET"],
+            "set": ["SET", self.name, text],
+            "set-absent": ["SET", self.name, text, "NX"],
+            "swap": ["SET", self.name, text, "GET"],
             "take": ["GETDEL", self.name],
         }[kind]
         call = [kind] if kind in ("get", "take") else [kind, value]
@@ -93,7 +94,15 @@ class Register(Shared):
     def read(kind, reply):
         if kind in ("set", "set-absent"):
             return ["ok"] if reply == "OK" else ["not-stored"]
+        if str(reply).startswith("<"):
+            page, reply = reply, reply.split()[1]
+            assert page == Register.page(int(reply)), "a value is a mixture of two saves"
         return ["value", -1 if reply is None else int(reply)]
+
+    @staticmethod
+    def page(value: int) -> str:
+        """A value that the log can store as a patch of the previous one."""
+        return f"{'<' * (400 + value % 9)} {value} {'>' * (400 + value % 11)}"
 
     def finish(self, client):
         client.call(self, ["get"], ["GET", self.name], lambda reply: self.read("get", reply), is_write=False)

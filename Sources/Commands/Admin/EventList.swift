@@ -43,14 +43,12 @@ package enum EventList: String, CaseIterable, Sendable {
     /// The events of each sign that are read in a group. A session may repeat one every minute.
     private static let suspiciousEventsMax = 1_000
 
-    private init(_ kind: SessionEvent.Kind, reason: some Collection<UInt8>) {
-        switch kind {
+    private init(_ topic: EventTopic) {
+        switch topic.kind {
         case .created, .renewed, .rotated, .expired, .revoked: self = .routine
         case .twoPlaces, .mismatch, .idsGuessed: self = .suspicious
-        case .usedAfterEnd
-        where reason.elementsEqual("rotated".utf8) || reason.elementsEqual("refreshed".utf8):
-            self = .suspicious
-        default: self = kind.isSessionEvent ? .notices : .changes
+        case _ where topic.isReuse: self = .suspicious
+        default: self = topic.kind.isSessionEvent ? .notices : .changes
         }
     }
 
@@ -77,17 +75,16 @@ package enum EventList: String, CaseIterable, Sendable {
     }
 
     private func rows(_ machine: StateMachine, _ applications: ApplicationTable) -> [RESPValue] {
+        let topics = EventTopic.all.filter { EventList($0) == self }
         guard self == .suspicious else {
-            return machine.newestEvents(limit: Self.rowsMax) { EventList($0, reason: $1) == self }
+            return machine.newestEvents(limit: Self.rowsMax, of: topics)
                 .map { .map($0.row(applications)) }
         }
         // A flood of guesses or mismatches must not hide the other signs.
-        var counts: [SessionEvent.Kind: Int] = [:]
-        let events = machine.newestEvents(limit: .max) { kind, reason in
-            guard EventList(kind, reason: reason) == self else { return false }
-            counts[kind, default: 0] += 1
-            return counts[kind, default: 0] <= Self.suspiciousEventsMax
+        let events = topics.flatMap {
+            machine.newestEvents(limit: Self.suspiciousEventsMax, of: [$0])
         }
+        .sorted { $0.id > $1.id }
         // FORGET leaves events without a subject. An operator can do nothing about them.
         let named = events.filter { !$0.subject.isEmpty || !$0.ip.isEmpty }
         let signs = trimmed(Self.withoutRepeats(named)) { $0.kind.wireName }

@@ -6,6 +6,7 @@
 // The options of SET (see `SessionPolicy` and `Binding`); durations are in seconds:
 //
 //     IDLE, TTL   the maximum idle and absolute timeouts, also the defaults for new sessions
+//     TOUCH       how often the use of a session is logged
 //     MAX         the limit of live sessions per subject (user), and the action at the limit
 //     COUNT       whether MAX counts ALL sessions of the subject, or only the policy's OWN
 //     ROTATE      the age at which a session's id should be replaced
@@ -95,7 +96,7 @@ extension CommandTable {
         .init(
             """
             HOLDFAST POLICY SET name [IDLE seconds] [TTL seconds] [MAX count <EVICT|REJECT>] \
-            [COUNT <ALL|OWN>] [PLACES <ON|OFF>] \
+            [COUNT <ALL|OWN>] [PLACES <ON|OFF>] [TOUCH seconds] \
             [ROTATE seconds] [REFRESH seconds] [GRACE seconds] [REUSE <REPORT|END>] \
             [REMEMBER seconds] [IP <OFF|EXACT|bits4/bits6>] [AGENT <OFF|FAMILY|EXACT>] \
             [PROOF seconds] [MISMATCH <REFUSE|STEP-UP|WARN>] [REVISION number] [SLOT slot]
@@ -197,6 +198,9 @@ extension RequestReader {
             case "REFRESH":
                 let maximum = Int64(Limits.idLifetime.count / 1_000)
                 policy.idLifetime = try seconds(frame, option.value(), minimum: 1, maximum: maximum)
+            case "TOUCH":
+                let interval = try seconds(frame, option.value(), minimum: 0, maximum: 43_200)
+                policy.touchSeconds = UInt16(interval.count / 1_000)
             case "GRACE": policy.grace = try seconds(frame, option.value(), minimum: 0)
             case "REMEMBER":
                 policy.tombstoneRetention = try seconds(frame, option.value(), minimum: 0)
@@ -292,6 +296,7 @@ extension SessionPolicy {
         // Only if they are set: `PolicyCommand.joined` compares the lists of older nodes too.
         if let idLifetime { pairs.append(.init("refresh", seconds(idLifetime))) }
         if countsOwnSessions { pairs.append(.init("count", .text("own"))) }
+        if touchSeconds > 0 { pairs.append(.init("touch", .number(touchSeconds))) }
         if hasPlaces { pairs.append(.init("places", .text("on"))) }
         // `PolicyCommand.joined` fills in the cluster's counts.
         return .map(pairs + [.init("groups", .integer(1)), .init("of", .integer(1))])

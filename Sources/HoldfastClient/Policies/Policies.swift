@@ -181,6 +181,10 @@ public struct Policy: Hashable, Sendable {
     /// Whether sessions remember their last places, and report changes in events and in
     /// ``ValidSession/placeAlert``. It refuses no token. Needs cluster level 4.
     public var tracksPlaces = false
+    /// How often the use of a session is written to the disks: at most twelve hours, and in effect
+    /// at most a quarter of the idle timeout. A session can outlive that timeout by as long. `nil`,
+    /// and the minimum, is a sixteenth of the timeout or a minute. Needs cluster level 5.
+    public var touchEvery: Duration?
 
     /// Creates a policy without limits.
     ///
@@ -219,6 +223,7 @@ extension Policy {
         arguments.addOption("AGENT", agent.rawValue)
         try arguments.addSeconds("PROOF", proofEvery, minimum: 1)
         arguments.addOption("MISMATCH", mismatch.rawValue)
+        try arguments.addSeconds("TOUCH", touchEvery, minimum: 0)
         if tracksPlaces { arguments.addOption("PLACES", "ON") }
         return arguments
     }
@@ -243,6 +248,7 @@ extension ListedPolicy {
         policy.agent = try map.choice("agent")
         policy.proofEvery = try map.optionalSeconds("proof")
         policy.mismatch = try map.choice("mismatch")
+        if map.has("touch") { policy.touchEvery = try map.optionalSeconds("touch") }
         policy.tracksPlaces = map.has("places")
         self.init(
             policy: policy,

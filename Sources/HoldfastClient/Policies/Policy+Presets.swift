@@ -70,9 +70,13 @@ extension Policy {
     /// an idle timeout.
     package var longestIdleTimeout: Duration? {
         idle.map { idle in
-            let (seconds, rest) = (idle + min(idle / 16, .seconds(60))).components
+            let (seconds, rest) = (idle + touchInterval(idle: idle)).components
             return .seconds(rest > 0 ? seconds + 1 : seconds)
         }
+    }
+
+    package func touchInterval(idle: Duration) -> Duration {
+        max(min(idle / 16, .seconds(60)), min(idle / 4, touchEvery ?? .zero))
     }
 
     /// Returns the longest idle timeout that ends every session within `limit` seconds after its

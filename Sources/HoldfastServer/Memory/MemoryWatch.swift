@@ -7,7 +7,7 @@ import RaftCore
 import Replica
 
 struct MemoryWatch: Sendable {
-    var machineBytes = HostMemory().bytes
+    var machineBytes = HostLimits().bytes
     private var allowedBytes = Int.max
     var hostBytes: Int { min(machineBytes, allowedBytes) }
     private(set) var warnings: [MemoryWarning] = []
@@ -53,7 +53,7 @@ struct MemoryWatch: Sendable {
     }
 
     mutating func check(limit: Int, data: Int = 0, _ logger: Logger) {
-        allowedBytes = HostMemory().bytesWithinOwnLimits
+        allowedBytes = HostLimits().bytesWithinOwnLimits
         check(
             limit: limit,
             data: data,

@@ -8,7 +8,7 @@ enum Background {
     /// Not the shared pool: a group would wait there for the password checks of strangers. One
     /// thread more than the reactors' long reads can take, for the commands that groups wait for.
     private static let threads: NIOThreadPool = {
-        let pool = NIOThreadPool(numberOfThreads: System.coreCount + 1)
+        let pool = NIOThreadPool(numberOfThreads: HostLimits().cores + 1)
         pool.start()
         return pool
     }()

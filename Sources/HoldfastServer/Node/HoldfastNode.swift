@@ -71,7 +71,8 @@ package struct HoldfastNode: Service {
         )
         // They end with the process, because HTTP requests may be running until then.
         let loops = MultiThreadedEventLoopGroup(
-            numberOfThreads: configuration.reactors ?? System.coreCount
+            numberOfThreads: configuration.reactors
+                ?? min(HostLimits().cores, Limits.defaultReactorsMax)
         )
         if localNode.httpPort != nil { try await http.listen(&ports, encryption, on: loops) }
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)

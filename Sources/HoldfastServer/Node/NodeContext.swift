@@ -21,6 +21,8 @@ final class NodeContext: Sendable {
     let reloadStatus = NIOLockedValueBox(NodeReport.Reload(succeededAt: NodeContext.unixSeconds))
     let localNode: NodeConfiguration
     let reactorCount: Int
+    /// For each peer, counts the ticks of all reactors in which a message came from it.
+    let signsOfLife = NIOLockedValueBox<[NodeID: Int]>([:])
     /// The latest status of each group, and counts of client connections.
     let board: StatusBoard
     /// The cluster's members and their addresses.

@@ -65,6 +65,7 @@ final class PeerLink {
     /// The tick of the peer's first message since it last counted as offline.
     private var aliveSince = 0
     private var hasNewMessage = false
+    private var knownSigns: Int?
     /// Whether the peer is a member of any group of this node.
     var isMember = false
     /// Whether the peer's disk is nearly full, according to its latest notice.
@@ -119,13 +120,14 @@ final class PeerLink {
         markAlive(at: tick)
     }
 
-    /// Returns whether this reactor has received a message from the peer since the last call.
-    func takeHasNewMessage() -> Bool {
-        defer { hasNewMessage = false }
-        return hasNewMessage
+    /// Compares and updates the peer's entry of `NodeContext.signsOfLife`, as a tick begins.
+    func exchange(signsOfLife signs: inout Int) {
+        if signs > knownSigns ?? signs { markAlive(at: reactor.ticks - 1) }
+        if hasNewMessage { signs += 1 }
+        hasNewMessage = false
+        knownSigns = signs
     }
 
-    /// Notes that any reactor of this node has received a message from the peer.
     func markAlive(at tick: Int) {
         if !isAlive(at: tick) { aliveSince = tick }
         lastReceived = tick

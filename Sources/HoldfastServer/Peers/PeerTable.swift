@@ -34,8 +34,8 @@ final class PeerTable {
     func hasAddress(of id: NodeID) -> Bool { members.keys.contains(id) || address(of: id) != nil }
 
     func tick() {
-        tickLinks()
         shareLiveness()
+        tickLinks()
         for forwarder in forwarders.values { forwarder.tick() }
     }
 
@@ -100,7 +100,7 @@ final class PeerTable {
     private func tickLinks() {
         // In a placed cluster, the notices are the only sign of life between most nodes.
         let noticeTicks =
-            reactor.index == 0 && reactor.isPlaced
+            reactor.isPlaced
             ? max(1, node.configuration.timing.electionTicks / 3) : Limits.noticeTicks
         for peer in links {
             peer.tick()
@@ -112,7 +112,8 @@ final class PeerTable {
             }
             // A late message of a dead leader undoes the evidence.
             if peer.isUnreachable { checkDeath(of: peer.id) }
-            peer.sendNotice(after: noticeTicks)
+            // A notice wakes all reactors of its recipient, so only one repeats it.
+            peer.sendNotice(after: reactor.index == 0 ? noticeTicks : .max)
         }
         if reactor.index > 0, reactor.isPlaced, ticks.isMultiple(of: Limits.publishTicks) {
             updateNeededLinks()
@@ -152,15 +153,11 @@ final class PeerTable {
         for id in members.keys { _ = link(to: id) }
     }
 
-    /// Notifies the other reactors of the peers that sent messages to this reactor. Otherwise a
+    /// Learns which peers have sent messages to other reactors, without waking those. Otherwise a
     /// reactor that happens to receive nothing from a live peer would consider it offline.
     private func shareLiveness() {
-        let alive = links.filter { $0.takeHasNewMessage() }.map(\.id)
-        guard !alive.isEmpty, reactor.reactors.count > 1 else { return }
-        for other in reactor.reactors where other !== reactor {
-            other.loop.execute {
-                for id in alive { other.peers[id]?.markAlive(at: other.ticks) }
-            }
+        node.signsOfLife.withLockedValue { signs in
+            for link in links { link.exchange(signsOfLife: &signs[link.id, default: 0]) }
         }
     }
 

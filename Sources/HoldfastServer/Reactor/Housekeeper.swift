@@ -62,7 +62,7 @@ final class Housekeeper {
             isSlowed: node.wasSlowed.exchange(false, ordering: .relaxed)
         )
         // A container can be resized.
-        if ticks % Limits.hostMemoryTicks == 0 { watch.machineBytes = HostMemory().bytes }
+        if ticks % Limits.hostMemoryTicks == 0 { watch.machineBytes = HostLimits().bytes }
         if ticks % Limits.memoryCheckTicks == 1 {
             watch.check(
                 limit: reactor.limits.memoryBytesMax,

@@ -6,7 +6,9 @@ import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
+import Routing
 import StateMachine
+import Synchronization
 
 extension Reactor {
     /// Lets the group with the node's largest log take a snapshot, if one is needed and the group
@@ -14,8 +16,17 @@ extension Reactor {
     func enforceLogBudget() {
         let uses = node.board.snapshot().map(\.logUse)
         let floor = node.configuration.snapshot.bytes
-        guard let largest = logBudget.largestOverBudget(uses, floor: floor) else { return }
-        groups[largest]?.replica.shrinkLog()
+        // With a limit on memory, the budget has its own bound.
+        let data = node.memoryUse.load(ordering: .relaxed)
+        let hasRoom =
+            node.space.spare / 4 > data
+            && (limits.memoryBytesMax > 0
+                || node.memoryWatch.withLockedValue(\.machineBytes) / 4 > data)
+        guard let largest = logBudget.largestOverBudget(uses, floor: floor, hasRoom: hasRoom) else {
+            return
+        }
+        let owner = reactors[directory[GroupID(.init(largest))].reactor]
+        owner.loop.execute { owner.groups[largest]?.replica.shrinkLog() }
     }
 
     /// Submits the group's pending work: a snapshot to write, and chunks to read or to store.

@@ -18,7 +18,7 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     /// different settings must still reach the same result.
     package private(set) var valueBytesMax: Int
     package let endIndex: Int
-    private let storage: ArraySlice<UInt8>
+    private var storage: ArraySlice<UInt8>
     /// Decides the choice of a `random` command, equally on all replicas.
     package var seed: UInt32 = 0
     package var database: UInt8 = 0
@@ -77,6 +77,23 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
         else { return nil }
         let frame = RequestFrame(arguments: arguments.map(Array.init))
         self.init(command, frame, valueBytesMax: valueBytesMax)
+    }
+
+    /// Returns the call with one argument replaced by the concatenation of `parts`.
+    func replacing(_ position: Int, with parts: [ArraySlice<UInt8>]) -> Call {
+        let old = self[position]
+        let growth = parts.reduce(-old.count) { $0 + $1.count }
+        var writer = ByteWriter(capacity: storage.count + growth)
+        for index in indices {
+            let end = self[index].endIndex - storage.startIndex
+            writer.write(UInt32(index < position ? end : end + growth))
+        }
+        writer.write(storage[storage.startIndex + 4 * count..<old.startIndex])
+        for part in parts { writer.write(part) }
+        writer.write(storage[old.endIndex...])
+        var call = self
+        call.storage = writer.bytes[...]
+        return call
     }
 
     // MARK: Arguments

@@ -68,6 +68,8 @@ package final class RedisCommand: Sendable {
     package let flags: Flags
     /// The cluster level from which every node can decode the command in its log.
     package let level: ClusterLevel
+    /// The position of a value that replaces the key's string, and may be logged as a `Patch`.
+    package let savedArgument: Int?
     let tariff: Tariff
     let read: Read?
     let write: Write?
@@ -82,6 +84,7 @@ package final class RedisCommand: Sendable {
         handling: Handling = .plain,
         level: ClusterLevel = .redisCommands,
         differs: String = "",
+        saves savedArgument: Int? = nil,
         price: Tariff,
         read: Read? = nil,
         write: Write? = nil
@@ -92,6 +95,7 @@ package final class RedisCommand: Sendable {
         (self.summary, self.flags, self.differs) = (summary, flags, differs)
         (self.read, self.write) = (read, write)
         tariff = price
+        self.savedArgument = savedArgument
         self.handling = handling
     }
 

@@ -30,6 +30,7 @@ enum Strings {
             "SET key value [NX|XX] [GET] [\(expiry)|KEEPTTL]",
             "Sets the value of a key, optionally with an expiry or a condition.",
             [.grows, .locks],
+            saves: 2,
             price: .oldValueIfAsked + .store(),
             write: set
         ),
@@ -37,6 +38,7 @@ enum Strings {
             "SETEX key seconds value",
             "Sets the value of a key and its time to live in seconds.",
             [.grows],
+            saves: 3,
             price: .store(at: 2),
             write: set
         ),
@@ -44,6 +46,7 @@ enum Strings {
             "PSETEX key milliseconds value",
             "Sets the value of a key and its time to live in milliseconds.",
             [.grows],
+            saves: 3,
             price: .store(at: 2),
             write: set
         ),
@@ -81,6 +84,7 @@ enum Strings {
             "GETSET key value",
             "Sets the value of a key, and returns the previous one.",
             [.grows, .fast],
+            saves: 2,
             price: .oldValue + .store(),
             write: getset
         ),

@@ -72,13 +72,17 @@ package struct LogBudget: Sendable {
 
     /// Returns the index of the group that should take a snapshot: if the logs together have a
     /// quarter of the spare memory, or exceed both `floor` and their share of the states.
-    package func largestOverBudget(_ groups: [LogUse], floor: Int) -> Int? {
+    package func largestOverBudget(_ groups: [LogUse], floor: Int, hasRoom: Bool = false) -> Int? {
         let all = groups.reduce(LogUse()) {
             LogUse(log: $0.log + $1.log, state: $0.state + $1.state)
         }
+        // A snapshot writes the whole state. A large state is not rewritten to free a small log.
+        func isWorthSnapshot(_ use: LogUse) -> Bool {
+            use.log >= use.state / (hasRoom ? Limits.roomyCostRatio : Limits.snapshotCostRatio)
+        }
         let isUrgent = all.log > (spareBytes ?? .max) / 4
-        guard isUrgent || all.log > floor && all.isWorthSnapshot else { return nil }
-        return groups.indices.filter { isUrgent || groups[$0].isWorthSnapshot }
+        guard isUrgent || all.log > floor && isWorthSnapshot(all) else { return nil }
+        return groups.indices.filter { isUrgent || isWorthSnapshot(groups[$0]) }
             .max { groups[$0].log < groups[$1].log }
     }
 }
@@ -90,7 +94,4 @@ package struct LogUse: Equatable, Sendable {
     package var state = 0
 
     package init(log: Int = 0, state: Int = 0) { (self.log, self.state) = (log, state) }
-
-    /// A snapshot writes the whole state. A large state is not rewritten to free a small log.
-    var isWorthSnapshot: Bool { log >= state / Limits.snapshotCostRatio }
 }

@@ -30,6 +30,28 @@ struct SubjectFilter: Equatable, Sendable {
     }
 }
 
+/// The kinds by which the dashboard selects events. Each chunk knows which of them it has.
+package struct EventTopic: Sendable {
+    package let kind: SessionEvent.Kind
+    /// Whether an id was used after it was replaced. Uses after a logout are far more common.
+    package var isReuse = false
+
+    package static let all =
+        (0..<127).compactMap(SessionEvent.Kind.init(rawValue:)).map { EventTopic(kind: $0) }
+        + [EventTopic(kind: .usedAfterEnd, isReuse: true)]
+
+    var bit: UInt128 { 1 << (isReuse ? 127 : kind.rawValue) }
+}
+
+extension EventTopic {
+    init(_ kind: SessionEvent.Kind, reason: some Collection<UInt8>) {
+        self.kind = kind
+        isReuse =
+            kind == .usedAfterEnd
+            && (reason.elementsEqual("rotated".utf8) || reason.elementsEqual("refreshed".utf8))
+    }
+}
+
 /// What a search can ask of an encoded event. The texts are valid only during that call.
 struct EventOutline {
     let id: EventID

@@ -23,12 +23,14 @@ struct EventLog: Sendable {
         var firstTime: MachineTime
         var latestTime = MachineTime.zero
         var subjects = SubjectFilter()
+        var topics: UInt128 = 0
 
         /// Updates what searches know about the chunk.
         @inline(__always)
         fileprivate mutating func include(_ event: borrowing SessionEvent) {
             latestTime = max(latestTime, event.time)
             subjects.insert(event)
+            topics |= EventTopic(event.kind, reason: event.reason).bit
         }
     }
 

@@ -72,6 +72,8 @@ package enum Command: Equatable, Sendable {
     indirect case trim(Trim)
     indirect case applications(ApplicationChange)
     indirect case endApplication(EndApplication)
+    /// Requires level 5.
+    indirect case patch(Patch)
 }
 
 extension Command {
@@ -81,7 +83,7 @@ extension Command {
         case .call(let call): call.command.flags.contains(.grows)
         case .transaction(let transaction), .script(let transaction, _): transaction.grows
         case .forwarded(let command, _), .limited(let command, _): command.addsState
-        case .create, .oldCall(.set), .setFields, .rotate: true
+        case .create, .oldCall(.set), .setFields, .rotate, .patch: true
         case .changeSubject(let change): !change.fields.isEmpty
         // A phone that cannot refresh is logged out, and a login that has begun must not stop
         // halfway.
@@ -112,7 +114,8 @@ extension Command {
         case .firstUse, .handOver, .adopt, .changeSubject: .refreshTokens
         case .keepTogether: .redisCommands
         case .bind: .gatewayTokens
-        case .limited: .prices
+        case .limited(let command, _): max(.prices, command.level)
+        case .patch: .patches
         case .trim(let trim): trim.level
         case .sessionKeys: .sessionKeys
         case .visit: .places
@@ -171,6 +174,7 @@ enum CommandTag: UInt8 {
     case script = 40
     case limited = 41
     case sessionKeys = 42
+    case patch = 43
     case time = 64
     case attest = 65
     case raiseLevel = 66
@@ -218,6 +222,7 @@ extension Command {
         case .user(let fields): writer.write(.user, fields.encode)
         case .attest(let fields): writer.write(.attest, fields.encode)
         case .call(let call): writer.write(.call, call.encode)
+        case .patch(let patch): writer.write(.patch, patch.encode)
         case .transaction(let transaction): writer.write(.transaction, transaction.encode)
         case .script(let effects, let reply):
             writer.write(.script, effects.encode)
@@ -277,6 +282,7 @@ extension Command {
         case .user: self = .user(try .init(from: &reader))
         case .attest: self = .attest(try .init(from: &reader))
         case .call: self = .call(try .init(from: &reader))
+        case .patch: self = .patch(try .init(from: &reader))
         case .transaction: self = .transaction(try .init(from: &reader))
         case .script:
             self = .script(

@@ -99,24 +99,26 @@ extension PolicyRecord {
     fileprivate func clamped(_ session: SessionView) -> [UInt8]? {
         // A session that expired before the change keeps its deadline.
         guard session.deadline > changedAt else { return nil }
-        // Zero means no idle timeout.
-        let idle = policy.idle(for: session.idle ?? .zero)
+        let old = session.touchRule
+        let rule = TouchRule(
+            idle: policy.idle(for: old.idle),
+            interval: min(policy.touchSeconds, old.interval)
+        )
         let end = policy.lifetime.map { max(session.createdAt.advanced(by: $0), changedAt) }
         let isTooLong = end.map { $0 < session.expiresAt } ?? false
         let shortened = withShorterID(session)
-        guard idle != session.idle ?? .zero || isTooLong else { return shortened?.payload }
+        guard rule != old || isTooLong else { return shortened?.payload }
         var payload = (shortened ?? session).payload
         if let end, isTooLong {
             payload.setWord(end.millisecondsSince1970, at: SessionLayout.expiresAt)
         }
-        if idle != session.idle ?? .zero {
+        if rule != old {
             // The idle deadline is `lastTouch + span`. Choose `lastTouch` so that the deadline is
             // neither before the change (`earliest`) nor after the old deadline (`latest`).
-            let span = TouchRule.span(idle: idle)
-            let earliest = changedAt.before(span)
-            let latest = (session.idleExpiresAt ?? .latest).before(span)
+            let earliest = changedAt.before(rule.span)
+            let latest = (session.idleExpiresAt ?? .latest).before(rule.span)
             let lastUse = max(earliest, min(lastUse(of: session), latest))
-            payload.setWord(idle.count, at: SessionLayout.idle)
+            payload.setWord(rule.word, at: SessionLayout.idle)
             payload.setWord(lastUse.millisecondsSince1970, at: SessionLayout.lastTouch)
         }
         return payload
@@ -138,8 +140,8 @@ extension PolicyRecord {
     /// use is logged (`TouchRule`), and none is without an idle timeout. Counting the new timeout
     /// from the last logged use could therefore end the session too early.
     private func lastUse(of session: SessionView) -> MachineTime {
-        guard let idle = session.idle else { return max(changedAt, session.lastTouch) }
-        let unlogged = session.lastTouch.advanced(by: TouchRule.granularity(idle: idle))
+        guard session.idle != nil else { return max(changedAt, session.lastTouch) }
+        let unlogged = session.lastTouch.advanced(by: session.touchRule.granularity)
         return max(session.lastTouch, min(unlogged, changedAt))
     }
 }

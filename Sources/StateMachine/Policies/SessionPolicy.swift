@@ -34,6 +34,8 @@ package struct SessionPolicy: Equatable, Sendable {
     package var binding = Binding()
     /// Whether sessions remember where they are used (`Places`).
     package var hasPlaces = false
+    /// See `TouchRule.interval`.
+    package var touchSeconds: UInt16 = 0
 
     /// The action when a rotated id or an old refresh token is used: either somebody copied it, or
     /// its holder never received the new one.
@@ -80,7 +82,9 @@ extension EndPolicy {
 
 extension SessionPolicy {
     var level: ClusterLevel {
-        countsOwnSessions || hasPlaces ? .places : idLifetime == nil ? .first : .refreshTokens
+        if touchSeconds > 0 { return .touchIntervals }
+        return countsOwnSessions || hasPlaces
+            ? .places : idLifetime == nil ? .first : .refreshTokens
     }
 
     /// Whether this policy supersedes `other`. Equal revisions are ordered by their encoded bytes,
@@ -98,6 +102,10 @@ extension SessionPolicy {
         guard let idle else { return requested ?? Limits.defaultIdle }
         guard let requested, requested > .zero else { return idle }
         return min(requested, idle)
+    }
+
+    func touchRule(for requested: Milliseconds?) -> TouchRule {
+        TouchRule(idle: idle(for: requested), interval: touchSeconds)
     }
 
     /// Returns the lifetime of an id that comes with a refresh token. It is at most half the idle
@@ -160,10 +168,12 @@ extension SessionPolicy {
         writer.write(cap)
         writer.write(rotateAfter)
         writer.write(grace)
-        let switches: UInt8 = (countsOwnSessions ? 4 : 0) | (hasPlaces ? 8 : 0)
+        var switches: UInt8 = (countsOwnSessions ? 4 : 0) | (hasPlaces ? 8 : 0)
+        if touchSeconds > 0 { switches |= 16 }
         // The second bit announces the lifetime of ids, which needs cluster level 3.
         writer.write(reuse.rawValue | (idLifetime == nil ? 0 : 2) | switches)
         if let idLifetime { writer.writeVarint(idLifetime.count) }
+        if touchSeconds > 0 { writer.writeCount(Int(touchSeconds)) }
         writer.writeVarint(tombstoneRetention.count)
         writer.write(binding.ipv4Bits)
         writer.write(binding.ipv6Bits)
@@ -183,10 +193,14 @@ extension SessionPolicy {
         rotateAfter = try reader.readOptionalDuration()
         grace = try reader.readOptionalDuration()
         let flags = try reader.readUInt8()
-        guard flags < 16 else { throw .unknownTag(flags) }
+        guard flags < 32 else { throw .unknownTag(flags) }
         reuse = flags & 1 == 0 ? .report : .end
         (countsOwnSessions, hasPlaces) = (flags & 4 != 0, flags & 8 != 0)
         if flags & 2 != 0 { idLifetime = Milliseconds(try reader.readVarint()) }
+        if flags & 16 != 0 {
+            touchSeconds = UInt16(try reader.readCount(limit: Int(UInt16.max)))
+            guard touchSeconds > 0 else { throw .invalid("an interval of zero") }
+        }
         tombstoneRetention = Milliseconds(try reader.readVarint())
         binding.ipv4Bits = try reader.readUInt8()
         binding.ipv6Bits = try reader.readUInt8()

@@ -54,11 +54,11 @@ extension StateMachine {
 extension SessionView {
     fileprivate func liveness(at now: MachineTime) -> Liveness {
         guard deadline > now else { return .expiring }
-        let isDue = idle.map { TouchRule.isTouchDue(lastTouch: lastTouch, idle: $0, now: now) }
+        let isDue = touchRule.isTouchDue(lastTouch: lastTouch, now: now)
         return .alive(
             handle,
             loggedInAt: loggedInAt,
-            isTouchDue: isDue == true && countsUses
+            isTouchDue: isDue && countsUses
         )
     }
 }

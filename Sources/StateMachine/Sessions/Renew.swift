@@ -61,7 +61,7 @@ extension StateMachine {
         let policy = policy(of: old)
         payload.setWord(time.millisecondsSince1970, at: SessionLayout.lastTouch)
         if let idle = renew.idle {
-            payload.setWord(policy.idle(for: idle).count, at: SessionLayout.idle)
+            payload.setWord(policy.touchRule(for: idle).word, at: SessionLayout.idle)
         }
         if let lifetime = renew.lifetime {
             let end = policy.end(for: lifetime, from: time, created: old.createdAt)
@@ -92,12 +92,7 @@ extension StateMachine {
     mutating func touch(_ record: RecordID) {
         let view = SessionView(payload: records.payload(record))
         guard view.countsUses else { return }
-        let deadline: MachineTime
-        if let idle = view.idle {
-            deadline = min(TouchRule.deadline(lastTouch: time, idle: idle), view.expiresAt)
-        } else {
-            deadline = view.expiresAt
-        }
+        let deadline = min(view.touchRule.deadline(lastTouch: time) ?? .latest, view.expiresAt)
         setLastTouch(record, deadline: min(deadline, view.seed?.until ?? .latest))
     }
 

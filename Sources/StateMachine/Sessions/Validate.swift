@@ -91,8 +91,8 @@ extension StateMachine {
             if isFirst, request.purpose == .use { return .logFirstUse }
             guard tokens.isForBrowser else { return .answer }
         }
-        guard request.purpose == .use, let idle = view.idle else { return .answer }
-        let isDue = TouchRule.isTouchDue(lastTouch: view.lastTouch, idle: idle, now: now)
+        guard request.purpose == .use else { return .answer }
+        let isDue = view.touchRule.isTouchDue(lastTouch: view.lastTouch, now: now)
         return isDue ? .logTouch : .answer
     }
 

@@ -40,6 +40,9 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "Maximum idle timeout; 0 for no limit.")
     var idle: Int?
 
+    @Option(help: "Log the use of a session only this often. It can outlive --idle by as long.")
+    var touch: Int?
+
     @Option(help: "Maximum absolute timeout, counted from the login.")
     var ttl: Int?
 
@@ -101,11 +104,11 @@ struct PolicySet: AsyncParsableCommand {
                 try await client.policies.set(policy)
             } catch {
                 // A node of an earlier release reports only a syntax error.
-                if policy.countsOwnSessions, error.refusal == .error {
-                    reportError("note: --count-own needs cluster level 4")
-                }
-                if places, error.refusal == .error {
-                    reportError("note: --places needs cluster level 4")
+                for (option, isSet, level) in [
+                    ("count-own", countOwn, 4), ("places", places, 4), ("touch", touch != nil, 5),
+                ]
+                where isSet && error.refusal == .error {
+                    reportError("note: --\(option) needs cluster level \(level)")
                 }
                 throw error
             }
@@ -130,6 +133,7 @@ struct PolicySet: AsyncParsableCommand {
         policy.proofEvery = proof.map { .seconds($0) }
         policy.mismatch = mismatch ?? .refuse
         policy.tracksPlaces = places
+        policy.touchEvery = touch.map { .seconds($0) }
         return policy
     }
 }
@@ -251,6 +255,7 @@ extension Policy {
             ("mismatch", .text(mismatch.rawValue)), ("refresh", seconds(tokenLifetime)),
         ]
         if countsOwnSessions { rows.append(("count", .text("own"))) }
+        if touchEvery != nil { rows.append(("touch", seconds(touchEvery))) }
         if tracksPlaces { rows.append(("places", .text("on"))) }
         return rows
     }
@@ -283,6 +288,12 @@ extension Policy {
             "  ends "
                 + (lifeText ?? "after the time set at the login or a renewal (default 12 h)"),
         ]
+        if let touchEvery, touchEvery > .zero {
+            let interval =
+                idle.map { Self.text(touchInterval(idle: $0)) }
+                ?? "\(Self.text(touchEvery)) (at most a quarter of its idle timeout)"
+            lines.append("  has its use logged every \(interval), and may end so much later")
+        }
         let scope = countsOwnSessions ? "of this policy" : "of any policy"
         switch cap {
         case nil: break

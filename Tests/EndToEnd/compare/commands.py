@@ -13,6 +13,7 @@ PLAIN = f"""
 GET <string>; SET <string> <value>; SET <string> <small>; GETSET <string> <value>; GETDEL <string>; SETNX <string> <value>
 SET <string> <value> NX|XX|GET? {EXPIRY}|KEEPTTL? NX|XX|GET|KEEPTTL|EX,<seconds>?; GETEX <string> EXAT,<at>
 GETEX <string> {EXPIRY}|PERSIST? PERSIST?
+SET <string> <page>; SETEX <string> <seconds> <page>; GETSET <string> <page>; SET <string> <page> NX|XX|GET? KEEPTTL?
 SETEX <string> <seconds> <value>; PSETEX <string> <millis> <value>; APPEND <string> <value>; STRLEN <string>
 GETRANGE <string> <integer> <integer>; SUBSTR <string> <integer> <integer>; SETRANGE <string> <count> <value>
 MGET <key> <key>*; MSET <string> <value> <string>,<value>*; MSETNX <string> <value> <string>,<value>*
@@ -94,6 +95,8 @@ BAD_NUMBERS = [b"", b"x", b"1.5", b" 1", b"1 ", b"+1", b"01", b"-0", b"0x10", b"
 EXTREMES = [b"%d" % (2**63 - 1), b"%d" % -2**63]
 CHOICES = {
     "value": VALUES,
+    # Large values that differ a little, which the log stores as patches.
+    "page": [b"<" * at + value + b">" * 2000 for value in VALUES for at in (0, 999)],
     "field": [b"a", b"b", b"c", b"ab", b"1", b"2", b"", b"\x00\xff", b"f" * 100],
     "float": [b"1", b"-2", b"0.1", b"-1.25", b"1e2", b".5", b"3.", b"+2", b"0", b"", b"x", b" 1", b"1 ", b"nan", b"inf"],
     "pattern": [b"*", b"*", b"a*", b"?", b"*[12]", b"*[^1]", b"*[a-h]?", b"*\\1", b"", b"[", b"*\xff*"],

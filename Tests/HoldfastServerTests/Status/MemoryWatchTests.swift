@@ -59,10 +59,11 @@ struct MemoryWatchTests {
     func groups(membership: String, file: String) throws {
         let root = NSTemporaryDirectory() + "holdfast-memory-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: root) }
-        #expect(HostMemory(root: root).bytes > 1 << 20)
+        #expect(HostLimits(root: root).bytes > 1 << 20)
         let files = [
             "proc/self/cgroup": membership, "sys/fs/cgroup/a/b/memory.max": "max",
-            "sys/fs/cgroup/\(file)": "1048576",
+            "sys/fs/cgroup/\(file)": "1048576", "sys/fs/cgroup/a/cpu.max": "50000 100000",
+            "sys/fs/cgroup/a/b/cpu.max": "max 100000",
         ]
         for (path, text) in files {
             let url = URL(fileURLWithPath: "\(root)/\(path)")
@@ -72,6 +73,7 @@ struct MemoryWatchTests {
             )
             try Data((text + "\n").utf8).write(to: url)
         }
-        #expect(HostMemory(root: root).bytes == 1 << 20)
+        #expect(HostLimits(root: root).bytes == 1 << 20)
+        if membership == "0::/a/b" { #expect(HostLimits(root: root).cores == 1) }
     }
 }

@@ -28,7 +28,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case tooOld
     case levelsRaised
     /// Writes that were logged with a limit on their memory.
-    case limitedWrites
+    case limitedWrites, patches
     case trimmedRecords, statesReleased
     /// Turns in which writes waited for a snapshot.
     case slowedTurns

@@ -9,7 +9,7 @@
 //     18  digest          32
 //     50  createdAt        8
 //     58  lastTouch        8
-//     66  idle             8      zero: no idle timeout
+//     66  idle             8      the `TouchRule`; zero: no idle timeout
 //     74  expiresAt        8      the absolute deadline
 //     82  version          8
 //     90  sequence         8      increases with each id that the group issues; never reused
@@ -86,7 +86,7 @@ enum SessionLayout {
             writer.write(create.digest)
             writer.write(now.millisecondsSince1970)  // createdAt
             writer.write(now.millisecondsSince1970)  // lastTouch
-            writer.write(idle.count)
+            writer.write(policy.touchRule(for: create.idle).word)
             writer.write(end.millisecondsSince1970)
             writer.write(UInt64(1))  // version
             writer.write(sequence)

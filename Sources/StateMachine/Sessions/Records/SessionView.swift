@@ -36,16 +36,11 @@ package struct SessionView: Equatable, Sendable {
     /// The absolute deadline.
     package var expiresAt: MachineTime { time(at: SessionLayout.expiresAt) }
 
+    var touchRule: TouchRule { TouchRule(word: payload.word(at: SessionLayout.idle)) }
     /// The idle timeout; `nil` for none.
-    package var idle: Milliseconds? {
-        let count = payload.word(at: SessionLayout.idle)
-        return count == 0 ? nil : Milliseconds(count)
-    }
-
+    package var idle: Milliseconds? { touchRule.idle == .zero ? nil : touchRule.idle }
     /// When the session ends without further use; `nil` without idle timeout.
-    package var idleExpiresAt: MachineTime? {
-        idle.map { TouchRule.deadline(lastTouch: lastTouch, idle: $0) }
-    }
+    package var idleExpiresAt: MachineTime? { touchRule.deadline(lastTouch: lastTouch) }
 
     /// When the session ends without further use: the earlier of the two deadlines.
     package var deadline: MachineTime {

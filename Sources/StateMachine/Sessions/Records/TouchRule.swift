@@ -13,28 +13,47 @@
 
 package import Keyspace
 
-package enum TouchRule {
-    /// g: min(idle / 16, one minute), at least 1 ms.
-    package static func granularity(idle: Milliseconds) -> Milliseconds {
-        Milliseconds(max(1, min(idle.count / 16, Limits.touchGranularity.count)))
+package struct TouchRule: Equatable {
+    /// Zero if the session has no idle timeout.
+    let idle: Milliseconds
+    /// The g that the policy requests, in seconds; zero for none.
+    let interval: UInt16
+
+    /// A record has both in one word: 1 u8 | interval u16 | idle u40, or else only `idle`. No
+    /// request can ask for a timeout that reaches the highest byte.
+    private static let idleBits: UInt64 = 40
+
+    package init(idle: Milliseconds, interval: UInt16 = 0) {
+        self.idle = idle
+        self.interval = 1..<1 << Self.idleBits ~= idle.count ? interval : 0
     }
 
-    /// Returns when a session ends if it is not used after `lastTouch`.
-    package static func deadline(lastTouch: MachineTime, idle: Milliseconds) -> MachineTime {
-        lastTouch.advanced(by: span(idle: idle))
+    init(word: UInt64) {
+        let hasInterval = word >> 56 == 1
+        idle = Milliseconds(hasInterval ? word % (1 << Self.idleBits) : word)
+        interval = hasInterval ? UInt16(truncatingIfNeeded: word >> Self.idleBits) : 0
     }
 
-    /// Returns how long a session lives after its last logged use.
-    static func span(idle: Milliseconds) -> Milliseconds {
-        idle.adding(granularity(idle: idle))
+    var word: UInt64 {
+        interval == 0 ? idle.count : 1 << 56 | UInt64(interval) << Self.idleBits | idle.count
+    }
+
+    /// g, at least 1 ms. A policy can raise it to a quarter of the idle timeout.
+    package var granularity: Milliseconds {
+        let usual = max(1, min(idle.count / 16, Limits.touchGranularity.count))
+        return Milliseconds(max(usual, min(idle.count / 4, UInt64(interval) * 1_000)))
+    }
+
+    /// How long a session lives after its last logged use.
+    var span: Milliseconds { idle.adding(granularity) }
+
+    /// Returns when a session ends if it is not used after `lastTouch`; `nil` for never.
+    package func deadline(lastTouch: MachineTime) -> MachineTime? {
+        idle == .zero ? nil : lastTouch.advanced(by: span)
     }
 
     /// Whether a use at `now` must be logged.
-    package static func isTouchDue(
-        lastTouch: MachineTime,
-        idle: Milliseconds,
-        now: MachineTime
-    ) -> Bool {
-        now.duration(since: lastTouch) >= granularity(idle: idle)
+    package func isTouchDue(lastTouch: MachineTime, now: MachineTime) -> Bool {
+        idle > .zero && now.duration(since: lastTouch) >= granularity
     }
 }

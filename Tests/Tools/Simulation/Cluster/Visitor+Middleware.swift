@@ -14,13 +14,47 @@ extension Visitor {
         let logout = cluster.random.pick(["DEL \(key)", "RENAMENX \(key) \(key)+"])
         // The lock is taken again after its release, under the same prefix.
         let lock = ["SETNX \(key)! 1", "DEL \(key)!", "SETNX \(key)! 1", "EXISTS \(key)!"]
-        send((["HSET \(key) user 1"] + lock).map { ($0, []) }) { [self] replies in
+        let login = cluster.random.pick(["HSET \(key) user 1", "SETNX \(key) \(Self.page(97))"])
+        send(([login] + lock).map { ($0, []) }) { [self] replies in
             let done = replies.prefix { $0.asError == nil }
             expect(done.allSatisfy { $0 == .integer(1) }, "a login with a lock", .array(replies))
             guard !done.isEmpty else { return later(visit) }
-            send([(logout, [])]) { [self] replies in
-                if replies == [.integer(1)] { cluster.loggedOut.append(key) }
+            send([(logout, []), ("SET \(key) \(Self.page(98))", [])]) { [self] replies in
+                expect(
+                    replies.last?.asError?.text.hasPrefix("ERR an") != true,
+                    "a late save",
+                    .array(replies)
+                )
+                if replies.first == .integer(1) { cluster.loggedOut.append(key) }
                 later(visit)
+            }
+        }
+    }
+
+    /// Returns a large value in which a mixture of two saves would show.
+    private static func page(_ mark: UInt8) -> String {
+        let (letter, filler) = (String(UnicodeScalar(mark)), String(repeating: "x", count: 300))
+        return filler + letter + filler.prefix(Int(mark)) + letter + filler
+    }
+
+    /// Saves a key that all visitors share, beside all that can take its value away.
+    func savePages() {
+        let writes = (0..<3).map { _ in
+            let page = Self.page(cluster.random.pick([97, 98, 99]))
+            return cluster.random.oneIn(5)
+                ? cluster.random.pick(["FLUSHDB", "DEL page", "RENAME page old"])
+                : "SET page \(page) GET PX \(cluster.random.pick([5, 50, 50_000]))"
+        }
+        send((["SELECT 7"] + writes + ["SELECT 0"]).map { ($0, []) }) { [self] replies in
+            later(visit)
+            for (write, reply) in zip(writes, replies.dropFirst()) where write.hasPrefix("SET") {
+                expect(reply.asError?.text.hasPrefix("ERR") != true, "a save", reply)
+                guard case .bulk(let old) = reply else { continue }
+                expect(
+                    [97, 98, 99].contains { old.elementsEqual(Self.page($0).utf8) },
+                    "a page",
+                    reply
+                )
             }
         }
     }

@@ -7,10 +7,11 @@ extension Visitor {
     func visit() {
         guard !isPhone else { return logIn() }
         let list = cluster.random.below(ListHistory.keys.count)
-        switch cluster.random.below(9) {
+        switch cluster.random.below(10) {
         case 0: if port == .standalone, list == 0 { countKeys() } else { expireAndDelete() }
         case 1, 2: transact(on: list)
         case 3: logOutOrSaveLate()
+        case 4 where port == .standalone: savePages()
         default: mix(on: list)
         }
     }

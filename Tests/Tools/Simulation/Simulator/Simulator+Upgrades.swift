@@ -66,6 +66,7 @@ extension Simulator {
                 case .limited: counts[.limitedWrites] += 1
                 default: break
                 }
+                if command.isPatch { counts[.patches] += 1 }
                 if command.level > level {
                     return "proposes a command of level \(command.level) at level \(level)"
                 }

@@ -1,0 +1,64 @@
+// Hands a leader's queued writes to Raft, and logs the time when records are due.
+
+import Bytes
+import Keyspace
+import RaftCore
+import StateMachine
+
+extension Replica {
+    mutating func proposeQueued(at now: MachineTime, _ effects: inout ReplicaEffects) {
+        raiseLevelIfNew()
+        admitWaitingWrites(&effects)
+        let canProposeTime = !proposals.hasQueued && space != .exhausted
+        if canProposeTime, isTimeEntryDue(at: now) {
+            proposals.enqueueTimeEntry()
+            timeEntryTick = ticks
+        }
+        proposals.encodeSaves { patcher.encode($0, at: now, raft, applied: applied, machine) }
+        while let proposal = proposals.nextProposal(at: now, tick: ticks) {
+            guard isReadableByAll(proposal.decoded) else {
+                for token in proposals.refused(proposal.token).tokens {
+                    effects.answer(token, .unreadableEntry)
+                }
+                continue
+            }
+            raft.step(.propose(proposal.payload, proposal.token), into: &raftEffects)
+            processProposalResults(&effects)
+        }
+    }
+
+    /// Whether an idle leader must propose an entry without commands, whose timestamp expires the
+    /// records that are due. Otherwise they would wait for the next write. Not needed while another
+    /// proposal is pending. Each costs a sync, so only an unfinished sweep gets several in a tick.
+    private func isTimeEntryDue(at now: MachineTime) -> Bool {
+        guard let deadline = machine.nextDeadline else { return false }
+        guard timeEntryTick != ticks || deadline <= machine.time else { return false }
+        return deadline <= now && !proposals.hasPending(in: raft.term)
+    }
+
+    /// Marks accepted proposals as pending, and answers the clients of refused ones.
+    private mutating func processProposalResults(_ effects: inout ReplicaEffects) {
+        for accepted in raftEffects.accepted {
+            proposals.accepted(accepted)
+        }
+        // The refused proposal may have been the one that raises the level: allow another.
+        if !raftEffects.refused.isEmpty { levelProposalTerm = .zero }
+        for (token, reason) in raftEffects.refused {
+            let waiters = proposals.refused(token)
+            for request in waiters.tokens {
+                effects.answer(request, Self.answer(to: reason))
+            }
+        }
+        raftEffects.accepted.clear()
+        raftEffects.refused.clear()
+    }
+
+    private static func answer(to refusal: RaftCore.Refusal) -> Answer {
+        switch refusal {
+        case .notLeader(let leader): leader.map { .redirect($0) } ?? .noLeader
+        // The target takes over within an election timeout, and the client's retry reaches it.
+        case .transferring: .noLeader
+        case .overloaded: .overloaded
+        }
+    }
+}

@@ -1,0 +1,63 @@
+"""The two real loads: what one worker stores, and what it sends for a visit. Every reply is checked."""
+import base64
+import random
+
+from harness import expect
+from resp import Connection, fields
+
+WORKERS = 20
+# The shares of the saves that are unchanged, and that change a few bytes in one place. The rest are new.
+MIXES = {"pages": (0.7, 0.25), "new values": (0, 0)}
+
+
+class Pages:
+    """A middleware reads a session of 2 to 30 KB, and saves it."""
+
+    count, rate, warm_up = 8_000, 300, 5
+
+    def __init__(self, connection: Connection, number: int, mix: str) -> None:
+        self.connection, self.dice, self.mix = connection, random.Random(number), MIXES[mix]
+        self.values = {f"session:{index}": self.text(2_000, 30_000) for index in range(number, self.count, WORKERS)}
+        self.keys = list(self.values)
+        for key, value in self.values.items():
+            connection.ask("SETEX", key, 1440, value)
+
+    def text(self, least: int, most: int) -> str:
+        return base64.b64encode(self.dice.randbytes(self.dice.randint(least, most) * 3 // 4)).decode()
+
+    def visit(self) -> None:
+        key, kind, at = self.dice.choice(self.keys), self.dice.random(), self.dice.randrange(1_500)
+        old = self.values[key]
+        expect(self.connection.ask("GET", key) == old, f"{key} has a wrong value")
+        if kind >= self.mix[0]:
+            is_new = kind >= sum(self.mix)
+            self.values[key] = self.text(2_000, 30_000) if is_new else old[:at] + self.text(20, 60) + old[at + 40:]
+        self.connection.ask("SETEX", key, 1440, self.values[key])
+
+
+class Sessions:
+    """Each session is used about once a minute. Without a policy, it is a key of Redis whose timeout is restarted."""
+
+    count, rate = 100_000, 1_667
+
+    def __init__(self, connection: Connection, number: int, policy: str) -> None:
+        self.connection, self.dice, self.policy = connection, random.Random(number), policy
+        # No use is logged in the first minute of a session.
+        self.warm_up = 90 if policy else 2
+        self.ids: list[str] = []
+        for start in range(number * 100, self.count, WORKERS * 100):
+            names = [f"user{index}" for index in range(start, start + 100)]
+            if policy:
+                logins = [("SESSION", "CREATE", name, "POLICY", policy, "IP", "192.0.2.1") for name in names]
+                names = [fields(reply)["id"] for reply in connection.ask_all(logins)]
+            else:
+                connection.ask_all([("SETEX", name, 1800, "x" * 256) for name in names])
+            self.ids += names
+
+    def visit(self) -> None:
+        session = self.dice.choice(self.ids)
+        if self.policy:
+            is_valid = fields(self.connection.ask("SESSION", "VALIDATE", session, "IP", "192.0.2.1"))["status"] == "valid"
+        else:
+            is_valid = self.connection.ask("GETEX", session, "EX", 1800) is not None
+        expect(is_valid, "a session is lost")
