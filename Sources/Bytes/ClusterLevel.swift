@@ -75,6 +75,12 @@ extension ClusterLevel {
     package static var wholeShares: Self { fifth }
     /// A save is logged as its difference from the stored value.
     package static var patches: Self { fifth }
+    /// The level of a device lapses, and ends with its sessions.
+    package static var deviceTrust: Self { fifth }
+    /// A rule for session keys counts its logins and logouts.
+    package static var ruleCounts: Self { fifth }
+    /// A browser's registration for bound cookies is named after its host.
+    package static var bindingsByHost: Self { fifth }
     /// A policy can choose how often uses are logged.
     package static var touchIntervals: Self { fifth }
 }

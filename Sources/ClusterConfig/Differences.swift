@@ -69,7 +69,7 @@ extension ClusterConfiguration {
         set("gateway.rotate", gateway.rotates)
         set("gateway.trusted-proxies", gateway.trustedProxies)
         set("gateway.public-url", gateway.publicURL)
-        set("gateway.oauth", gateway.servesOAuth)
+        set("gateway.oauth", gateway.isOAuthStandard ? "standard" : "\(gateway.servesOAuth)")
         set("gateway.bound-cookies", gateway.bindsCookies)
         set("gateway.place-header", gateway.placeHeader)
         set("gateway.introspection-cache", gateway.introspectionCache)

@@ -15,6 +15,8 @@ package struct Gateway: Hashable, Sendable {
     package var publicURL: PublicURL?
     /// Whether the node serves `/auth/token` and `/auth/revoke`.
     package var servesOAuth = false
+    /// Whether a reply has `issued_at` only if its request has. Some libraries misread that member.
+    package var isOAuthStandard = false
     /// Whether the node serves `/auth/bind` and `/auth/refresh`.
     package var bindsCookies = false
     /// The longest time from an introspection to its `exp`, in milliseconds.
@@ -71,7 +73,12 @@ package struct Gateway: Hashable, Sendable {
 
 extension Gateway {
     mutating func readPublicRoutes(_ section: inout YAMLMapping) throws(ConfigurationError) {
-        servesOAuth = try section.isOn("oauth")
+        let oauth = try section.text("oauth") ?? "off"
+        guard ["standard", "on", "off"].contains(oauth) else {
+            throw section.error("oauth", "must be 'standard', 'on' or 'off', not '\(oauth)'")
+        }
+        servesOAuth = oauth != "off"
+        isOAuthStandard = oauth == "standard"
         bindsCookies = try section.isOn("bound-cookies")
         let example = "such as https://app.example.com"
         guard let text = try section.text("public-url") else {

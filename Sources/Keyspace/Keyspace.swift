@@ -51,6 +51,7 @@ package struct Keyspace: Sendable {
     var isPriced = true
     /// Whether imports keep an `ImportReceipt` of each copy, which they do from cluster level 4 on.
     var hasImportReceipts = true
+    var hasRuleCounts = true
     /// Each change of a value takes the next version, so a key never has the same one twice.
     var lastVersion = ValueLayout.firstVersion
     var flushSweep: FlushSweep?
@@ -71,6 +72,7 @@ package struct Keyspace: Sendable {
     /// Adopts the rules of a cluster level.
     package mutating func follow(_ level: ClusterLevel) {
         isVersioned = level.has(.redisCommands)
+        hasRuleCounts = level.has(.ruleCounts)
         isPriced = level.has(.prices)
         if !hasImportReceipts, level.has(.importReceipts) { beginReceipts() }
         hasImportReceipts = level.has(.importReceipts)

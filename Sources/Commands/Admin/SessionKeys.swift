@@ -34,7 +34,28 @@ package enum SessionKeysRequest: Sendable {
             }
         }
         let all = [RESPPair("of", .number(replies.count))]
-        return .array(rules.map { .map($0.settings + $0.counts + all) })
+        return .array(rules.map { .map($0.settings + $0.counts + all + Self.warning($0.counts)) })
+    }
+
+    /// Says why a rule seems to protect nothing.
+    private static func warning(_ counts: [RESPPair]) -> [RESPPair] {
+        func count(_ name: String) -> Int64 {
+            if case .integer(let count)? = counts.first(where: { $0.hasKey(name) })?.value {
+                count
+            } else {
+                0
+            }
+        }
+        let text: String
+        if ["keys", "marks", "logins", "logouts"].allSatisfy({ count($0) == 0 }) {
+            text = "has seen no key: check its prefix and its database"
+        } else if count("logins") >= 100, count("logouts") == 0 {
+            text =
+                "has seen many logins and no logout: the application must delete the key when it logs out"
+        } else {
+            return []
+        }
+        return [RESPPair("warning", .text(text))]
     }
 
     private static func sum(_ left: RESPPair, _ right: RESPPair) -> RESPPair {
@@ -54,7 +75,8 @@ extension SessionKeys.ActiveRule {
             .init("remember", .number(rule.remember.count / 1_000)),
             .init("except-suffix", .bulk(rule.exemptSuffix[...])), .init("keys", .number(keyCount)),
             .init("marks", .number(markCount)), .init("prevented", .number(preventedCount)),
-            .init("groups", .integer(1)),
+            .init("groups", .integer(1)), .init("logins", .number(loginCount)),
+            .init("logouts", .number(logoutCount)),
         ])
     }
 }

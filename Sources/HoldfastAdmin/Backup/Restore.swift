@@ -345,6 +345,7 @@ package struct Restore {
         summary.ended += keys.ended
         summary.uncoveredKeys += keys.uncovered.values.reduce(0, +)
         summary.uncoveredDatabases.formUnion(keys.uncovered.keys)
+        machine.withdrawAllLevels()
         if endsAll { summary.ended += machine.revokeAllSessions(note) }
         for id in ended[group] ?? [] {
             let handle = id.handle

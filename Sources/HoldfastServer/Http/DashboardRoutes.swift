@@ -20,6 +20,7 @@ enum Page: String, CaseIterable {
     case history = "/dashboard/history"
     case policies = "/dashboard/policies"
     case applications = "/dashboard/apps"
+    case rules = "/dashboard/rules"
     case events = "/dashboard/events"
     case listSessions = "/sessions/list"
     case sessionHistory = "/sessions/history"
@@ -29,7 +30,8 @@ enum Page: String, CaseIterable {
     /// Events and sessions name subjects and addresses.
     fileprivate var access: Access {
         switch self {
-        case .dashboard, .metrics, .status, .cluster, .viewer, .history, .policies, .applications:
+        case .dashboard, .metrics, .status, .cluster, .viewer, .history, .policies, .applications,
+            .rules:
             .monitor
         default: .admin
         }
@@ -112,6 +114,7 @@ struct DashboardRoutes {
         case .history: json(await node.historyJSON())
         case .policies: await read("HOLDFAST", "POLICY", "LIST")
         case .applications: await read("HOLDFAST", "APPS", "LIST")
+        case .rules: await read("HOLDFAST", "SESSION-KEYS", "LIST")
         case .events: HttpReply(await observed.events.value(), type: "application/json")
         case .listSessions: await read("SESSION", "LIST", body)
         case .sessionHistory: await read("SESSION", "HISTORY", body)

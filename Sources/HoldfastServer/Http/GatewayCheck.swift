@@ -63,13 +63,14 @@ final class GatewayCheck: Sendable {
         let (wait, level) = (request.wait ?? settings.wait, request.requiredLevel)
         var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
         arguments += request.clientOptions(behind: settings)
+        if !request.isUse { arguments += Array.words("NOTOUCH") }
         observed.client.call(arguments, within: .milliseconds(wait), for: exchange, as: sender) {
             [self] result in
             let (reply, isRotationDue) = judge(result, requiring: level, isBearer: isBearer)
             let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
             // Rotate only if at least half of the time for the check is left. Otherwise a later
-            // request does it.
-            guard isRotationDue, settings.rotates, elapsed < wait / 2 else {
+            // request does it. A rotation is a use.
+            guard isRotationDue, settings.rotates, request.isUse, elapsed < wait / 2 else {
                 return exchange.answerCheck(reply)
             }
             rotate(id, in: reply, within: .milliseconds(wait - elapsed))

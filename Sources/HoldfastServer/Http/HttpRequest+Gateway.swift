@@ -79,6 +79,9 @@ extension HttpRequest {
     /// Whether the level is named `acr`, which asks for the refusal of RFC 9470.
     var wantsStepUpChallenge: Bool { !proxyParameters("acr").isEmpty }
 
+    /// `false` for `touch=0`, by which a proxy marks polling.
+    var isUse: Bool { proxyParameters("touch").first?.number() != 0 }
+
     /// The milliseconds that the proxy lets the check take, such as 2,000 for `wait=2000`.
     var wait: Int? {
         proxyParameters("wait").first?.number().map {

@@ -106,6 +106,7 @@ extension Keyspace {
             guard let next = change.successor, journal.changes[next].isCreation, !isSuccessor[next]
             else {
                 leaveMark(change.handle, of: change.rule, .deleted)
+                if hasRuleCounts { sessionKeys.rules[change.rule].logoutCount &+= 1 }
                 continue
             }
             isSuccessor[next] = true
@@ -113,6 +114,7 @@ extension Keyspace {
         }
         for (change, isRenamed) in zip(journal.changes, isSuccessor)
         where change.isCreation && !isRenamed {
+            if hasRuleCounts { sessionKeys.rules[change.rule].loginCount &+= 1 }
             journal.report(
                 .created,
                 change.handle,

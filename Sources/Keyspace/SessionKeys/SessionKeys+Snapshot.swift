@@ -2,6 +2,7 @@
 //
 //     header   prevented | evicted | n | n x (database | seed | flushed version | flushes)
 //              | n | n x (rule | next counted record | prevented)
+//              | unless all are zero: n x (logins | logouts)
 //     marks    for each: the rule's number | hash u64 | time, or the latest one if it is cancelled
 
 package import Bytes
@@ -25,6 +26,9 @@ extension SessionKeys {
             writer.write(active.nextCounted)
             writer.writeVarint(active.preventedCount)
         }
+        let counts = rules.flatMap { [$0.loginCount, $0.logoutCount] }
+        guard counts.contains(where: { $0 > 0 }) else { return }
+        for count in counts { writer.writeVarint(count) }
     }
 
     package mutating func restoreHeader(from reader: inout ByteReader) throws(DecodeError) {
@@ -50,6 +54,11 @@ extension SessionKeys {
             active.nextCounted = try reader.readUInt32()
             active.preventedCount = try reader.readVarint()
             rules.append(active)
+        }
+        guard !reader.isAtEnd else { return }
+        for index in rules.indices {
+            rules[index].loginCount = try reader.readVarint()
+            rules[index].logoutCount = try reader.readVarint()
         }
     }
 

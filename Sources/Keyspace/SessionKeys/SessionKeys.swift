@@ -39,6 +39,9 @@ package struct SessionKeys: Sendable {
         /// A sweep counts the keys that are older than the rule; `max` once it has ended.
         var nextCounted: RecordID = 0
         package internal(set) var preventedCount: UInt64 = 0
+        /// The keys that clients have created and deleted, from cluster level 5 on.
+        package internal(set) var loginCount: UInt64 = 0
+        package internal(set) var logoutCount: UInt64 = 0
 
         package var markCount: Int { marks.liveCount }
 

@@ -117,20 +117,34 @@ extension StateMachine {
             revoke.subject.map({ $0 == session.subject }) != false
         else { return .revoked(0) }
         self.revoke(record, revoke.note, at: time)
+        // Without a secret, the request comes from elsewhere: the device may be lost.
+        if revoke.digest == nil, revoke.family == nil {
+            withdrawLevels(
+                in: devicesRecord(of: session.subject, in: session.application),
+                where: session.mayUse
+            )
+        }
         return .revoked(1)
     }
 
     mutating func apply(_ revoke: RevokeSubject) -> Outcome {
         guard isStorable(revoke.note) else { return .refused(.tooLarge) }
         let exempt = revoke.except.flatMap { liveSession(of: $0) }
+        var keptDevice = exempt.flatMap { liveView($0)?.loginDevice?.digest }
         var revoked = 0
         for record in liveSessions(
             of: revoke.subject,
             hash: hash(revoke.subject, in: revoke.application)
         ) {
             guard record != exempt else { continue }
+            if let kept = keptDevice, liveView(record)?.mayUse(device: kept) == true {
+                keptDevice = nil
+            }
             self.revoke(record, revoke.note, at: time)
             revoked += 1
+        }
+        withdrawLevels(in: devicesRecord(of: revoke.subject, in: revoke.application)) {
+            $0 != keptDevice
         }
         return .revoked(revoked)
     }

@@ -93,7 +93,7 @@ struct SessionKeysAdd: AsyncParsableCommand {
 struct SessionKeysList: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "Lists the rules, with their keys, marks, and the revivals that they prevented."
+        abstract: "Lists the rules, with their keys, logins, logouts and prevented revivals."
     )
 
     @OptionGroup var options: ClusterWideOptions
@@ -107,6 +107,10 @@ struct SessionKeysList: AsyncParsableCommand {
             printOutput(
                 rules.isEmpty ? ["no rules: all keys behave as in Redis"] : table(rules)
             )
+        }
+        for rule in rules where !options.json {
+            guard let warning = rule.text("warning") else { continue }
+            reportError("warning: the rule '\(rule.shown("prefix"))' \(warning)")
         }
         for rule in rules where !rule.isComplete {
             reportError(
@@ -150,7 +154,10 @@ struct Seconds: ExpressibleByArgument {
 }
 
 private func table(_ rules: [ReplyFields]) -> [String] {
-    let names = ["prefix", "database", "except-suffix", "remember", "keys", "marks", "prevented"]
+    let names = [
+        "prefix", "database", "except-suffix", "remember", "keys", "marks", "prevented", "logins",
+        "logouts",
+    ]
     return columns([names] + rules.map { names.map($0.shown) })
 }
 
@@ -204,9 +211,13 @@ extension ReplyFields {
         var rows: [(name: String, value: Report.Value)] = [
             ("prefix", .bytes(bytes("prefix"))), ("exceptSuffix", .bytes(bytes("except-suffix"))),
         ]
-        for name in ["database", "remember", "keys", "marks", "prevented", "groups", "of"] {
+        for name in [
+            "database", "remember", "keys", "marks", "prevented", "logins", "logouts", "groups",
+            "of",
+        ] {
             rows.append((name, .number(Int64(clamping: number(name) ?? 0))))
         }
+        if let warning = text("warning") { rows.append(("warning", .text(warning))) }
         return Report(rows)
     }
 }

@@ -55,7 +55,7 @@ struct SessionKeysTests {
             #expect(try each(0..<40, "EXISTS", in: cluster) == [":0"])
             #expect(
                 try tool("session-keys list --json", cluster).contains(
-                    #""keys":20,"marks":40,"prevented":40"#
+                    #""keys":20,"marks":40,"prevented":40,"logins":0,"logouts":40"#
                 )
             )
             #expect(try tool("session events --all --once", cluster).contains("used-after-end"))

@@ -67,6 +67,24 @@ struct BoundCookiesTests {
         #expect(try refresh(next.token, by: browser, as: browser.name).status == .unauthorized)
     }
 
+    @Test("each host has its own registration, and a refresh keeps the name that the browser has")
+    func identifiers() throws {
+        let first = try bind(logIn())
+        let name = first["session_identifier"]
+        #expect(try bind(logIn())["session_identifier"] == name)
+        site.gateway.publicURL = PublicURL(ArraySlice("https://staging.app.example/".utf8))
+        #expect(try bind(logIn())["session_identifier"] != name)
+        let token = try pair(first).token
+        for known in [name, "holdfast"] {
+            let headers = [
+                "Cookie: __Secure-holdfast-refresh=\(token)~\(browser.name)",
+                "Sec-Secure-Session-Id: \(known)",
+                "Secure-Session-Response: \(try browser.dbsc(token, hasKey: false))",
+            ]
+            #expect(try site.post(.refresh, "", headers)["session_identifier"] == known)
+        }
+    }
+
     @Test("only a new, plain session is bound, once; a retry gets the same pair")
     func once() throws {
         let login = ReplyFields(site.send("SESSION CREATE alice CHALLENGE"))

@@ -46,6 +46,14 @@ struct RefreshGrantTests {
         #expect(try refresh(next)["reason"] == "evicted")
     }
 
+    @Test("with the standard setting, only a request with issued_at gets that member")
+    func standard() throws {
+        site.gateway.isOAuthStandard = true
+        let token = try logIn()
+        #expect(try refresh(token)["issued_at"] == "")
+        #expect(try refresh(token, issued: "0")["issued_at"] == "1700000001000")
+    }
+
     @Test("a conflict, an outage and a route that is off are 503")
     func outage() throws {
         let token = try logIn()

@@ -62,3 +62,19 @@ async function refreshApplications() {
   setText("applications-note", hasSeveralApplications() ? "" : "'holdfast apps add' adds another one.");
   setText("databases-note", usage.databases.length === 0 ? "No database has keys." : "");
 }
+
+const ruleTable = new PagedTable("rules", ["Prefix", "Database", "Keys", "Logins", "Logouts", "Note"], (rule) => [
+  rule.prefix, rule.database, exact(rule.keys), exact(rule.logins ?? 0), exact(rule.logouts ?? 0),
+  rule.warning ? element("span", rule.warning, { class: "warning" }) : "",
+]);
+
+async function refreshRules() {
+  try {
+    const rules = await ask("dashboard/rules");
+    ruleTable.show(rules);
+    setText("rules-note", rules.length === 0 ? "None. 'holdfast session-keys add' makes a middleware's logouts final." : "");
+  } catch (error) {
+    ruleTable.show([]);
+    setText("rules-note", `Unknown: ${error.message}.`);
+  }
+}

@@ -70,6 +70,7 @@ async function refreshZones() {
 async function refreshLists() {
   refreshZones();
   refreshPolicies();
+  refreshRules();
   if (viewer.isOperator) refreshEvents();
   await refreshApplications();
   // The verdict, the tiles, the search and the events all depend on the applications.

@@ -3,6 +3,7 @@
 // the refresh gets. That cookie also has the public key, because a refresh's proof lacks it, and
 // the cluster stores only its hash.
 
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import Commands
@@ -11,10 +12,12 @@ import Secrets
 
 struct BoundCookies: TokenRequest {
     private static let refreshCookie = "__Secure-holdfast-refresh"
-    /// Always the same, so that a login replaces the browser's previous registration. Old ones
-    /// would use up its few signatures.
-    private static let identifier = "holdfast"
+    /// The name of all registrations of release 0.3.0.
+    private static let sharedIdentifier = "holdfast"
 
+    /// The same for all logins at one host, so that each replaces the browser's previous
+    /// registration: old ones would use up its few signatures. The hosts of a site share one list.
+    private var identifier = sharedIdentifier
     let token: [UInt8]
     let command: [[UInt8]]
     /// In base64url, and so safe in a header.
@@ -22,8 +25,15 @@ struct BoundCookies: TokenRequest {
     private let gateway: Gateway
     private let url: PublicURL
 
-    init(binding request: HttpRequest, _ gateway: Gateway, _ url: PublicURL) throws(HttpReply) {
+    init(binding request: HttpRequest, _ gateway: Gateway, _ url: PublicURL, _ level: ClusterLevel)
+        throws(HttpReply)
+    {
         (self.gateway, self.url) = (gateway, url)
+        // An older node would answer a refresh with another name, which logs the browser out.
+        if level.has(.bindingsByHost) {
+            let origin = request.headers["Origin"].first ?? []
+            identifier = SystemSecrets().challenge(of: Array("\(url) ".utf8) + origin)
+        }
         token = try Self.cookie(gateway.cookie, of: request)
         guard let (proof, text) = try Self.proof(in: request), let point = proof.key,
             proof.answers(SystemSecrets().challenge(of: token))
@@ -34,6 +44,11 @@ struct BoundCookies: TokenRequest {
 
     init(refreshing request: HttpRequest, _ gateway: Gateway, _ url: PublicURL) throws(HttpReply) {
         (self.gateway, self.url) = (gateway, url)
+        if let name = request.headers["Sec-Secure-Session-Id"].first?.unquoted,
+            1...64 ~= name.count, let bytes = Base64URL.decode(name)
+        {
+            identifier = Base64URL.encode(bytes)
+        }
         if request.cookies(named: Self.refreshCookie).isEmpty,
             request.headers["Sec-Fetch-Site"].contains(where: {
                 $0.equals(ignoringCase: "cross-site")
@@ -50,7 +65,7 @@ struct BoundCookies: TokenRequest {
         let challenge = SystemSecrets().challenge(of: token)
         guard let (proof, text) = try Self.proof(in: request), proof.answers(challenge) else {
             var reply = HttpReply(.forbidden, "sign this challenge\n")
-            reply.headers = [Self.header(challenge)]
+            reply.headers = [Self.header(challenge, identifier)]
             throw reply
         }
         let options =
@@ -81,7 +96,7 @@ struct BoundCookies: TokenRequest {
         return (proof, Array(text))
     }
 
-    private static func header(_ challenge: String) -> (String, String) {
+    private static func header(_ challenge: String, _ identifier: String) -> (String, String) {
         ("Secure-Session-Challenge", #""\#(challenge)";id="\#(identifier)""#)
     }
 
@@ -104,7 +119,7 @@ struct BoundCookies: TokenRequest {
             .init("attributes", .text(scope)),
         ]
         var reply = HttpReply(object: [
-            .init("session_identifier", .text(Self.identifier)), .init("refresh_url", .text(path)),
+            .init("session_identifier", .text(identifier)), .init("refresh_url", .text(path)),
             .init("scope", .map([.init("include_site", .boolean(false))])),
             .init("credentials", .array([.map(credential)])),
             // A link from another site must refresh too. That also takes SameSite=None below.
@@ -119,7 +134,8 @@ struct BoundCookies: TokenRequest {
             + attributes(["Max-Age", "Expires"])
         reply.headers = [
             ("Set-Cookie", "\(gateway.cookie)=\(pair.id); \(scope); Max-Age=\(pair.seconds)"),
-            ("Set-Cookie", refresh.joined(separator: "; ")), Self.header(pair.challenge),
+            ("Set-Cookie", refresh.joined(separator: "; ")),
+            Self.header(pair.challenge, identifier),
         ]
         return reply
     }

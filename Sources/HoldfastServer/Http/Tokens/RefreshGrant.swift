@@ -13,6 +13,7 @@ struct RefreshGrant: TokenRequest {
     let token: [UInt8]
     private(set) var command: [[UInt8]]
     private let hasProof: Bool
+    private let wantsTime: Bool
 
     init(_ request: HttpRequest, _ gateway: Gateway, _ url: PublicURL) throws(HttpReply) {
         let form = try OAuthForm(request)
@@ -24,7 +25,9 @@ struct RefreshGrant: TokenRequest {
             throw Self.invalidGrant("unknown", "this is not a refresh token")
         }
         command = .words("SESSION", "REFRESH") + [token] + request.clientOptions(behind: gateway)
-        if let text = try form.value("issued_at") {
+        let issued = try form.value("issued_at")
+        wantsTime = !gateway.isOAuthStandard || issued != nil
+        if let text = issued {
             guard let time = text[...].number() else {
                 throw .oauth("invalid_request", "issued_at must be that of the stored pair")
             }
@@ -65,11 +68,12 @@ struct RefreshGrant: TokenRequest {
         let fields = ReplyFields(result)
         if let status = fields.text("status") { return Self.refusal(status, fields) }
         guard let pair = TokenPair(fields) else { return .later(result) }
-        var reply = HttpReply(object: [
+        var members: [RESPPair] = [
             .init("access_token", .text(pair.id)), .init("token_type", .text("Bearer")),
             .init("expires_in", .number(pair.seconds)), .init("refresh_token", .text(pair.token)),
-            .init("issued_at", fields["issued-at"] ?? .null),
-        ])
+        ]
+        if wantsTime { members.append(.init("issued_at", fields["issued-at"] ?? .null)) }
+        var reply = HttpReply(object: members)
         reply.headers = [("Pragma", "no-cache")]
         if hasProof { reply.headers.append(("DPoP-Nonce", pair.challenge)) }
         return reply

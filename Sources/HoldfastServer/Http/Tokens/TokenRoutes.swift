@@ -26,7 +26,11 @@ enum TokenRoute: String, CaseIterable {
     case refresh = "/auth/refresh"
 
     /// Returns what the request asks for, or throws its reply.
-    func read(_ request: HttpRequest, _ gateway: Gateway) throws(HttpReply) -> any TokenRequest {
+    func read(
+        _ request: HttpRequest,
+        _ gateway: Gateway,
+        level: @autoclosure () -> ClusterLevel = .latest
+    ) throws(HttpReply) -> any TokenRequest {
         let isOAuth = self == .token || self == .revoke
         // Not 404: other nodes may have the setting already, and Chromium gives up after one.
         guard let url = gateway.publicURL, isOAuth ? gateway.servesOAuth : gateway.bindsCookies
@@ -35,7 +39,7 @@ enum TokenRoute: String, CaseIterable {
         return switch self {
         case .token: try RefreshGrant(request, gateway, url)
         case .revoke: try Revocation(request)
-        case .bind: try BoundCookies(binding: request, gateway, url)
+        case .bind: try BoundCookies(binding: request, gateway, url, level())
         case .refresh: try BoundCookies(refreshing: request, gateway, url)
         }
     }
@@ -80,7 +84,11 @@ struct TokenRoutes {
 
     func run(at node: ObservedNode, _ gateway: Gateway, as proxy: HttpSender) {
         do {
-            let request = try route.read(exchange.request, gateway)
+            let request = try route.read(
+                exchange.request,
+                gateway,
+                level: node.context.board.snapshot()[0].level
+            )
             let token = request.token
             guard
                 let handle = RefreshSecret(parsing: token)?.handle
