@@ -29,7 +29,7 @@ package struct ClusterConfiguration: Hashable, Sendable {
     /// `nil` if the file has no such section; connections are then unencrypted.
     package var transport: Transport?
     package var gateway: Gateway
-    /// The number of event loops per node; `nil` for one per core.
+    /// The number of event loops per node; `nil` for one per core, up to a limit.
     package var reactors: Int?
     package var logLevel = LogLevel.info
     /// The name of the master at the Sentinel ports; the default is that of Redis' examples.
