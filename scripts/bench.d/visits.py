@@ -7,7 +7,9 @@ from resp import Connection, fields
 
 WORKERS = 20
 # The shares of the saves that are unchanged, and that change a few bytes in one place. The rest are new.
-MIXES = {"pages": (0.7, 0.25), "new values": (0, 0)}
+# Of twenty pages, let one change a counter, one set a flash message and one show it. A flash changes both ends of a
+# value. On other pages Flask-Session and Rails save the same value, and Laravel saves the page's URL.
+MIXES = {"pages": (0.7, 0.25), "flask": (0.85, 0.05), "laravel": (0, 0.9), "new values": (0, 0)}
 
 
 class Pages:
