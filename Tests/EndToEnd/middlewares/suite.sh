@@ -5,8 +5,9 @@
 # Each logs in, updates, locks if it has locks, logs out and logs in again: on a redis-server, and on three nodes.
 #
 #   django django-redis flask pyramid cherrypy    from PyPI, into the build directory
+#   flask-login                                   likewise
 #   phpredis phpredis-locking symfony laravel     from Debian
-#   redis-rack rails                              from Debian; RUBYLIB can name another version of the gem redis
+#   redis-rack rails devise                       from Debian; RUBYLIB can name another version of the gem redis
 #   oauth2-proxy gitea                            from conda-forge, into the build directory, with micromamba
 #   express                                       skipped unless NODE_PATH has express, express-session, connect-redis, redis
 #
@@ -33,7 +34,8 @@
 #
 # Exit codes: 0 all that ran passed, 1 one failed (its logs are kept), 64 wrong arguments.
 
-real=(django django-redis flask pyramid cherrypy phpredis phpredis-locking symfony laravel redis-rack rails express oauth2-proxy gitea)
+real=(django django-redis flask flask-login pyramid cherrypy phpredis phpredis-locking symfony laravel redis-rack rails devise
+    express oauth2-proxy gitea)
 replayed=(spring spring-indexed aspnet-8 aspnet-9 aspnet-keys authelia magento redisson connect-redis)
 default_phases=(replay race crashes spread)
 names=() phases=() options=() only_install=''
@@ -61,6 +63,7 @@ for name in "${names[@]}"; do
         django) pypi+=('Django>=5.2,<6') ;;
         django-redis) pypi+=('Django>=5.2,<6' 'django-redis>=7,<8') ;;
         flask) pypi+=('Flask-Session>=0.8,<1') ;;
+        flask-login) pypi+=('Flask-Session>=0.8,<1' 'Flask-Login>=0.6,<1') ;;
         pyramid) pypi+=('pyramid>=2.1,<3' 'pyramid_session_redis>=1.8,<2') ;;
         cherrypy) pypi+=('CherryPy>=18,<19' cherrys) ;;
         phpredis*) debian+=(php-cli php-redis) ;;
@@ -68,6 +71,7 @@ for name in "${names[@]}"; do
         laravel) debian+=(php-cli php-redis php-laravel-framework) ;;
         redis-rack) debian+=(puma ruby-redis-rack) ;;
         rails) debian+=(puma ruby-railties ruby-redis-actionpack) ;;
+        devise) debian+=(puma ruby-railties ruby-redis-actionpack ruby-activemodel ruby-devise) ;;
         express)
             if ! node -e 'process.argv.slice(1).forEach(require)' express express-session connect-redis redis 2>/dev/null; then
                 advice="set NODE_PATH to a node_modules with express, express-session, connect-redis and redis"

@@ -6,7 +6,7 @@ from flask import Flask, request, session
 from gate import pass_gate
 
 application = Flask(__name__)
-runpy.run_path("settings", {"app": application})
+settings = runpy.run_path("settings", {"app": application})
 
 
 @application.route("/form")
