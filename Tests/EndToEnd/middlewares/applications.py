@@ -107,18 +107,22 @@ class Application:
     rule_heading: str = ""
     user: type[User] = User
     has_lock: bool = False
+    # The headings of its code in log-out-everywhere.md.
+    recipe: tuple[str, ...] = ()
 
     def settings(self) -> str:
-        return with_our_ports("".join(guide.code(heading, self.page) for heading in self.headings))
+        blocks = [guide.code(heading, self.page) for heading in self.headings]
+        blocks += [guide.code(heading, "log-out-everywhere") for heading in self.recipe]
+        return with_our_ports("".join(blocks))
 
     def rule(self) -> list[str]:
         return guide.rule(self.rule_heading or self.headings[-1])
 
 
 APPLICATIONS = {
-    "django": Application(python("django_app"), ["Django"]),
+    "django": Application(python("django_app"), ["Django"], recipe=("Python", "Django")),
     "django-redis": Application(python("django_app"), ["Sentinel"], page="failover", rule_heading="Django"),
-    "flask": Application(python("flask_app"), ["Flask-Session"]),
+    "flask": Application(python("flask_app"), ["Flask-Session"], recipe=("Python", "Flask")),
     "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"]),
     "pyramid": Application(python("pyramid_app"), ["Pyramid"]),
     "cherrypy": Application(python("cherrypy_app"), ["CherryPy"], has_lock=True),
@@ -131,7 +135,7 @@ APPLICATIONS = {
     "redis-rack": Application(ruby("rack.ru"), ["redis-rack"]),
     "rails": Application(ruby("rails.ru"), ["Rails"]),
     "devise": Application(ruby("devise.ru"), ["Devise", "Rails"]),
-    "express": Application(express, ["express-session"]),
+    "express": Application(express, ["express-session"], recipe=("Express",)),
     "oauth2-proxy": Application(oauth2_proxy, ["oauth2-proxy"], user=ProxyUser, has_lock=True),
     "gitea": Application(gitea, ["Gitea"], user=GiteaUser),
 }

@@ -18,7 +18,7 @@ from applications import APPLICATIONS, USERS, Site
 from compare import Servers
 from crashes import crash
 from harness import Failed, expect, say
-from races import Race, login_with_old_cookie, next_login
+from races import Race, log_out_everywhere, login_with_old_cookie, next_login
 from replays import REPLAYS, RULES
 from users import User, is_valid
 
@@ -50,8 +50,12 @@ def check_session(user: User, has_lock: bool, prefixes: tuple[bytes, ...]) -> No
     user.count()
 
 
+def port_of(application: str) -> int:
+    return FIRST_PORT + list(APPLICATIONS).index(application)
+
+
 def new_user(application: str, name: str) -> User:
-    return APPLICATIONS[application].user(FIRST_PORT + list(APPLICATIONS).index(application), name)
+    return APPLICATIONS[application].user(port_of(application), name)
 
 
 def replay_at_each_node(name: str, cluster: stores.Cluster) -> int:
@@ -118,6 +122,13 @@ class Run:
         check_session(user, application.has_lock, tuple(prefixes))
         self.results[name][store] = ["login", "update", *["lock"] * application.has_lock, "logout"]
 
+    def check_recipe(self, name: str, store: str, column: str) -> None:
+        """A logout everywhere must have the same outcome as a single logout."""
+        if APPLICATIONS[name].recipe:
+            found = log_out_everywhere(port_of(name), self.folder(name, store))
+            self.results[name]["table"][f"everywhere {column}"] = found
+            expect(found == guide.cell(name, column), f"the result of a logout everywhere is '{found}'")
+
     def on_redis(self) -> None:
         with stores.redis_with_sentinel(self.work):
             for name in self.passing(APPLICATIONS):
@@ -128,6 +139,7 @@ class Run:
                         race.load_and_log_out()
                         race.save()
                         self.record(name, "on Redis", race.outcome())
+                        self.check_recipe(name, "redis", "on Redis")
 
     def replay(self, cluster: stores.Cluster) -> None:
         with stores.redis(self.work, stores.REFERENCE):
@@ -161,6 +173,7 @@ class Run:
                     if APPLICATIONS[name].has_lock:
                         race.user.check_lock()
                     self.record(name, "login with the old cookie", login_with_old_cookie(new_user(name, "carol")))
+                    self.check_recipe(name, store, "with the rule")
 
     def crashes(self, cluster: stores.Cluster, names: list[str]) -> None:
         users = {}

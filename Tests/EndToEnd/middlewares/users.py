@@ -33,6 +33,7 @@ class User:
     """Uses an application in apps/: /login?NAME, /logout, and /count, which adds one and returns "NAME COUNT".
 
     /count?slow pauses between reading and writing the session. /form?TOKEN stores a token, and /login returns it.
+    With a recipe to log out everywhere, /tracked_login?NAME also tracks the session, and /everywhere ends all of the user's.
     """
 
     # The least increase of the count from one request to the next.

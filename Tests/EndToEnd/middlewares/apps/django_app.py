@@ -8,6 +8,8 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import path
 from gate import pass_gate
 
+guide = runpy.run_path("settings")
+
 
 def form(request: HttpRequest) -> HttpResponse:
     request.session["token"] = request.META["QUERY_STRING"]
@@ -33,13 +35,24 @@ def logout(request: HttpRequest) -> HttpResponse:
     return HttpResponse()
 
 
-urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout)]
+def tracked_login(request: HttpRequest) -> HttpResponse:
+    response = login(request)
+    guide["track_session"](request.session["user"], request.session)
+    return response
+
+
+def everywhere(request: HttpRequest) -> HttpResponse:
+    guide["log_out_everywhere"](request.session["user"])
+    return logout(request)
+
+
+urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout, tracked_login, everywhere)]
 settings.configure(
     SECRET_KEY="test",
     ALLOWED_HOSTS=["127.0.0.1"],
     ROOT_URLCONF=__name__,
     MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware"],
     DEBUG_PROPAGATE_EXCEPTIONS=True,
-    **{name: value for name, value in runpy.run_path("settings").items() if name.isupper()},
+    **{name: value for name, value in guide.items() if name.isupper()},
 )
 application = get_wsgi_application()

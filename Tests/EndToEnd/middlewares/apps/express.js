@@ -32,4 +32,14 @@ app.get("/count", async ({ session }, response) => {
   session.save(reply(response, `${session.user} ${session.count}`));
 });
 app.get("/logout", (request, response) => request.session.destroy(reply(response)));
+app.get("/tracked_login", (request, response, next) => {
+  request.session.regenerate((error) => {
+    if (error) return next(error);
+    Object.assign(request.session, { user: query(request), count: 0 });
+    app.locals.trackSession(query(request), request).then(reply(response), next);
+  });
+});
+app.get("/everywhere", (request, response, next) => {
+  app.locals.logOutEverywhere(request.session.user).then(() => request.session.destroy(reply(response)), next);
+});
 app.listen(Number(process.argv[2]), "127.0.0.1");

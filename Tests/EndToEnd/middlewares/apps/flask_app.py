@@ -35,3 +35,16 @@ def count() -> tuple[str, int]:
 def logout() -> str:
     session.clear()
     return ""
+
+
+@application.route("/tracked_login")
+def tracked_login() -> str:
+    token = login()
+    settings["track_session"](session["user"], session)
+    return token
+
+
+@application.route("/everywhere")
+def everywhere() -> str:
+    settings["log_out_everywhere"](session["user"])
+    return logout()
