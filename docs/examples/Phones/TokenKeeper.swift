@@ -23,6 +23,8 @@ protocol TokenStorage: Sendable {
 
 protocol TokenTransport: Sendable {
     /// Returns the reply, whatever its status. Must time out instead of waiting for a network.
+    /// Must use no cache, which may hold another user's reply, and follow no redirect, which may
+    /// send a token to another host.
     func reply(to request: URLRequest) async throws -> (body: Data, head: HTTPURLResponse)
 }
 
@@ -35,11 +37,31 @@ protocol TokenSigner: Sendable {
 }
 
 extension URLSession: TokenTransport {
+    /// On Linux, only the session's own delegate can refuse a redirect.
+    static let forTokens = URLSession(
+        configuration: .ephemeral,
+        delegate: NoRedirects(),
+        delegateQueue: nil
+    )
+
     func reply(to request: URLRequest) async throws -> (body: Data, head: HTTPURLResponse) {
-        let (body, head) = try await data(for: request)
+        var request = request
+        // An ephemeral session has a cache too.
+        request.cachePolicy = .reloadIgnoringLocalCacheData
+        let (body, head) = try await data(for: request, delegate: NoRedirects())
         guard let head = head as? HTTPURLResponse else { throw URLError(.badServerResponse) }
         return (body, head)
     }
+}
+
+private final class NoRedirects: NSObject, URLSessionTaskDelegate {
+    func urlSession(
+        _ session: URLSession,
+        task: URLSessionTask,
+        willPerformHTTPRedirection response: HTTPURLResponse,
+        newRequest request: URLRequest,
+        completionHandler: @escaping @Sendable (URLRequest?) -> Void
+    ) { completionHandler(nil) }
 }
 
 actor TokenKeeper {
@@ -77,9 +99,15 @@ actor TokenKeeper {
         var reason = "no-login"
         /// Refresh tokens of earlier logins, whose sessions the server must still end.
         var unrevoked: [String] = []
+        /// Changes with each `logOut()`.
+        var lastLogout: UUID?
+
+        mutating func revokeLater(_ pair: Pair) {
+            unrevoked = (unrevoked + [pair.token]).suffix(unrevokedMax)
+        }
 
         mutating func retirePair() {
-            if let pair { unrevoked = (unrevoked + [pair.token]).suffix(unrevokedMax) }
+            if let pair { revokeLater(pair) }
             (pair, reason) = (nil, "logout")
         }
     }
@@ -111,7 +139,7 @@ actor TokenKeeper {
     init(
         gateway: URL,
         storage: any TokenStorage,
-        transport: any TokenTransport = URLSession(configuration: .ephemeral),
+        transport: any TokenTransport = URLSession.forTokens,
         signer: (any TokenSigner)? = nil
     ) {
         (self.gateway, self.storage) = (gateway, storage)
@@ -119,23 +147,31 @@ actor TokenKeeper {
     }
 
     /// Sends your backend's login request, stores its pair, and then ends the previous session. A
-    /// step-up is such a login too.
+    /// step-up is such a login too. After a `logOut()` meanwhile, ends the new session and throws.
     func logIn(_ request: URLRequest) async throws {
+        let lastLogout = decode(try await storage.read()).lastLogout
         let reply = try await requestPair(request, signer: signer, nonce: nil)
         guard let pair = reply.pair else { throw reply.failure }
-        try await update { record in
+        let record = try await update { record in
             // A backend may answer a repeated login with the same session.
             guard record.pair?.session != pair.session else { return }
+            // Rule 9.
+            guard record.lastLogout == lastLogout else { return record.revokeLater(pair) }
             record.retirePair()
             record.pair = pair
         }
         await finishLogouts()
+        guard let stored = record.pair else { throw Failure.loggedOut(reason: record.reason) }
+        guard stored.session == pair.session else { throw Failure.interrupted }
     }
 
     /// Logs all processes out, also offline. Returns whether the server has ended the session.
     @discardableResult
     func logOut() async throws -> Bool {
-        try await update { $0.retirePair() }
+        try await update { record in
+            record.retirePair()
+            record.lastLogout = UUID()
+        }
         return await finishLogouts()
     }
 
@@ -146,7 +182,9 @@ actor TokenKeeper {
         do {
             for token in decode(try await storage.read()).unrevoked {
                 let reply = try await transport.reply(to: post("auth/revoke", "token=\(token)"))
-                guard reply.head.statusCode == 200 else { return false }
+                // Rule 10: a maintenance page may have the status 200 too.
+                let members = try JSONDecoder().decode([String: String].self, from: reply.body)
+                guard reply.head.statusCode == 200, members.isEmpty else { return false }
                 try await update { $0.unrevoked.removeAll { $0 == token } }
             }
             return true
