@@ -17,6 +17,7 @@ import http.client
 import json
 import os
 import ssl
+import threading
 import time
 import urllib.error
 import urllib.request
@@ -37,6 +38,9 @@ if "HOLDFAST_USER" in os.environ:
     HEADERS["Authorization"] = "Basic " + base64.b64encode(login).decode()
 # The index of the node that a call tries first, so that a frozen node does not delay every call.
 preferred = 0
+# Stands in for your database of password hashes.
+passwords: dict[str, str] = {}
+passwords_lock = threading.Lock()
 
 
 class Refusal(Exception):
@@ -75,6 +79,10 @@ def holdfast(operation: str, **members: Any) -> Object:
     raise Refusal(503)
 
 
+def accepts(user: str, password: object) -> bool:
+    return password == passwords.get(user, "demo")
+
+
 def tokens(session: Object) -> Object:
     return {"accessToken": session["id"], "refreshToken": session["refresh_token"]}
 
@@ -92,21 +100,37 @@ class Backend(BaseHTTPRequestHandler):
 
     def log_in(self, body: Object) -> Object:
         """With a code, this is a step-up. The phone ends its previous session once it has stored the new pair."""
-        code = body.get("code")
-        if body.get("password") != "demo" or code not in (None, "123456"):
+        user, code = body.get("user"), body.get("code")
+        if not isinstance(user, str):
+            raise Refusal(400)
+        if not accepts(user, body.get("password")) or code not in (None, "123456"):
             raise Refusal(401)
         options: Object = {"aal": 2, "amr": "pwd otp"} if code else {"aal": 1, "amr": "pwd"}
         if "DPoP" in self.headers:
             options["key"] = self.headers["DPoP"]
-        session = holdfast(
-            "sessions", subject=body.get("user"), device=body.get("device"), policy="mobile", refresh=True, **options
-        )
+        session = holdfast("sessions", subject=user, device=body.get("device"), policy="mobile", refresh=True, **options)
+        # Again: a change of the password may have ended all sessions before this one existed.
+        if not accepts(user, body.get("password")):
+            holdfast("sessions/revoke-handle", handle=session["handle"], subject=user, reason="old password")
+            raise Refusal(401)
         return tokens(session) | {
             "access_token": session["id"],
             "refresh_token": session["refresh_token"],
             "token_type": "Bearer",
             "expires_in": (session["id_expires_at"] - session["created_at"]) // 1000,
         }
+
+    def change_password(self, body: Object) -> None:
+        user, new = self.session()["subject"], body.get("newPassword")
+        if not isinstance(new, str) or not new:
+            raise Refusal(400)
+        # Store first, then log out: the second check of a login depends on this order.
+        with passwords_lock:
+            # Also accepts a repeated change, whose logout may have failed.
+            if not accepts(user, body.get("password")) and not accepts(user, new):
+                raise Refusal(403)
+            passwords[user] = new
+        holdfast("sessions/revoke-all", subject=user)
 
     def route(self, body: Object) -> Object | list[Object] | None:
         token = str(body.get("refreshToken", ""))
@@ -138,6 +162,8 @@ class Backend(BaseHTTPRequestHandler):
                 holdfast("sessions/revoke-handle", handle=body.get("handle"), subject=self.session()["subject"])
             case "POST", "/logout-everywhere":
                 holdfast("sessions/revoke-all", subject=self.session()["subject"])
+            case "POST", "/password":
+                self.change_password(body)
             case _:
                 raise Refusal(404)
         return None

@@ -23,6 +23,7 @@ struct Context: HoldfastRequestContext {
 struct Body: Decodable {
     var user: String?
     var password: String?
+    var newPassword: String?
     var device: String?
     var refreshToken: String?
     var code: String?
@@ -66,6 +67,23 @@ struct Device: ResponseEncodable {
     var isThisOne: Bool
 }
 
+/// Stands in for your database of password hashes.
+actor Passwords {
+    private var changed: [String: String] = [:]
+
+    func accepts(_ password: String?, of user: String) -> Bool {
+        password == changed[user, default: "demo"]
+    }
+
+    /// Also accepts a repeated change, whose logout may have failed.
+    func replace(_ old: String?, with new: String, of user: String) -> Bool {
+        guard accepts(old, of: user) || accepts(new, of: user) else { return false }
+        changed[user] = new
+        return true
+    }
+}
+
+let passwords = Passwords()
 let localNodes = ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"]
 let settings = ConfigReader(providers: [
     EnvironmentVariablesProvider(),
@@ -84,15 +102,22 @@ router.add(middleware: HoldfastSessionMiddleware(client: client, configuration: 
 // With a code, this is a step-up. The phone ends its previous session once it has the new pair.
 router.post("login") { request, context in
     let body = try await request.decode(as: Body.self, context: context)
-    guard let user = body.user, body.password == "demo", [nil, "123456"].contains(body.code) else {
-        throw HTTPError(.unauthorized)
-    }
+    guard let user = body.user, await passwords.accepts(body.password, of: user),
+        [nil, "123456"].contains(body.code)
+    else { throw HTTPError(.unauthorized) }
     var options = SessionOptions()
     (options.policy, options.device) = ("mobile", body.device)
     (options.assurance, options.methods) = body.code == nil ? (1, "pwd") : (2, "pwd otp")
     options.keyProof = request.headers[HTTPField.Name("DPoP")!]
     do {
-        return Login(session: try await context.session.logInDevice(as: user, options))
+        let session = try await context.session.logInDevice(as: user, options)
+        // Again: a change of the password may have ended all sessions before this one existed.
+        guard await passwords.accepts(body.password, of: user) else {
+            // If this fails, the session expires unused: its tokens are never sent.
+            _ = try? await client.sessions.revoke(session.state.handle, reason: "old password")
+            throw HTTPError(.unauthorized)
+        }
+        return Login(session: session)
     } catch let error as HoldfastError where error.refusal == .error {
         throw HTTPError(.badRequest, message: error.message)
     }
@@ -143,6 +168,18 @@ router.post("logout-device") { request, context in
 }
 
 router.post("logout-everywhere") { _, context in
+    try await context.session.logOutEverywhere()
+    return HTTPResponse.Status.noContent
+}
+
+router.post("password") { request, context in
+    let body = try await request.decode(as: Body.self, context: context)
+    let user = try context.session.require().state.subject
+    guard let new = body.newPassword, !new.isEmpty else { throw HTTPError(.badRequest) }
+    // Store first, then log out: the second check of a login depends on this order.
+    guard await passwords.replace(body.password, with: new, of: user) else {
+        throw HTTPError(.forbidden)
+    }
     try await context.session.logOutEverywhere()
     return HTTPResponse.Status.noContent
 }
