@@ -17,6 +17,8 @@ DEVICE = 'Zoë\'s "phone"'
 
 class Receiver(Handler):
     status = 204
+    # A rate limit: every third request is refused.
+    is_limited = False
     # The subject, the webhook's id and the reply's status of each request with a valid signature.
     seen: list[tuple[str, str, int]] = []
 
@@ -27,7 +29,7 @@ class Receiver(Handler):
             return self.reply(401, "wrong signature")
         if (message["type"], message["data"].get("reason")) != ("session.new_device", DEVICE):
             return self.reply(204)
-        status = self.status
+        status = 429 if self.is_limited and len(self.seen) % 3 == 0 else self.status
         self.seen.append((message["data"]["subject"], self.headers["webhook-id"], status))
         self.reply(status)
 
@@ -85,3 +87,11 @@ def try_webhooks(site: Site) -> None:
     expect_equal(sorted(names.values()), ["al", "ann", "bob", "cy"], "the subjects of different webhook ids")
     expect(sum(subject == "ann" for subject, _, _ in Receiver.seen) == 1, "a webhook before the saved cursor was repeated")
     say("ok: each new device is one verified webhook id, although a node, the receiver and the relay failed")
+
+    Receiver.is_limited, waiting = True, [f"waiting-{number}" for number in range(6)]
+    for subject in waiting:
+        log_in(subject)
+    with serving(Receiver), relay(site):
+        for subject in waiting:
+            wait_for_webhook(subject)
+    say("ok: a backlog passes a rate limit")

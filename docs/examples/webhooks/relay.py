@@ -15,6 +15,8 @@ KINDS = {"new-device", "two-places"}
 CURSOR, RECEIVER, NODES = pathlib.Path(sys.argv[1]), sys.argv[2], sys.argv[3:]
 KEY = base64.b64decode(os.environ["WEBHOOK_SECRET"].removeprefix("whsec_"))
 LOGIN = (os.environ["HOLDFAST_USER"], os.environ["HOLDFAST_PASSWORD"]) if "HOLDFAST_USER" in os.environ else None
+# The webhook ids since the saved cursor. Repeating them at each retry would use up a receiver's rate limit.
+delivered: set[str] = set()
 
 
 def post(url: str, **options: Any) -> requests.Response:
@@ -27,11 +29,14 @@ def post(url: str, **options: Any) -> requests.Response:
 def deliver(event: dict[str, Any]) -> None:
     # Each shard group counts its own ids, so an id is unique only with the handle.
     name, now = f"{event['handle']}_{event['id']}", str(int(time.time()))
+    if name in delivered:
+        return
     at = datetime.datetime.fromtimestamp(event["at"] / 1000, datetime.UTC).isoformat()
     body = json.dumps({"type": "session." + event["kind"].replace("-", "_"), "timestamp": at, "data": event})
     signature = base64.b64encode(hmac.digest(KEY, f"{name}.{now}.{body}".encode(), "sha256")).decode()
     post(RECEIVER, data=body, headers={"Content-Type": "application/json", "webhook-id": name,
                                        "webhook-timestamp": now, "webhook-signature": f"v1,{signature}"})
+    delivered.add(name)
 
 
 while True:
@@ -48,6 +53,7 @@ while True:
             file.write(page["cursor"].encode())
             os.fsync(file)
         os.replace(f"{CURSOR}.new", CURSOR)
+        delivered.clear()
         time.sleep(0 if page["events"] else 1)
     except OSError as error:
         print(f"retrying: {error}", file=sys.stderr)
