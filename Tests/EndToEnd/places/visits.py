@@ -85,6 +85,8 @@ def try_copy(site: Site, label: str) -> None:
     for path in ("/", "/login"):
         found = curl(site, "abroad", f"{path}?x-place", "--cookie", f"{COOKIE}={user.id}")
         expect_equal(found, label, f"the label at {path}")
+        found = curl(site, "abroad", f"{path}?x-forwarded-for", "--cookie", f"{COOKIE}={user.id}")
+        expect_equal(found, NETWORKS["abroad"] + "2", f"the address at {path}")
 
 
 def try_honest_users(site: Site, labels: dict[str, str]) -> None:

@@ -1,5 +1,5 @@
 # Dynamic configuration of Traefik, for its file provider. Give each router one of the middlewares
-# 'holdfast', 'holdfast-aal2' (pages that need a second factor) and 'no-session' (pages without a login).
+# 'holdfast', 'holdfast-aal2' (pages that need a second factor), 'holdfast-poll' and 'no-session' (pages without a login).
 # Without a session the browser gets 401. Traefik takes /login/..%2fadmin for a page under /login: if your
 # application does not, set 'http.encodedCharacters.allowEncodedSlash: false' on the entry point.
 
@@ -22,6 +22,20 @@ http:
       forwardAuth:
         <<: *check
         address: https://localhost:7401/auth/forward?wait=2000&aal=2
+    holdfast-poll:
+      # For polling, which must not keep an idle user logged in.
+      forwardAuth:
+        <<: *check
+        address: https://localhost:7401/auth/forward?wait=2000&touch=0
+    cors:
+      # The other origins whose scripts may act as the user. Put it first on a router: a preflight has no session.
+      headers:
+        accessControlAllowOriginList: [https://spa.example.com]
+        accessControlAllowCredentials: true
+        accessControlAllowMethods: [GET, POST, PUT, PATCH, DELETE]
+        accessControlAllowHeaders: [Authorization, Content-Type, DPoP]
+        accessControlExposeHeaders: [DPoP-Nonce, WWW-Authenticate]
+        addVaryHeader: true
     private:
       # A reply with a new id must not be stored: a cache would give the id to other visitors.
       # Traefik cannot tell which replies have one, so this applies to all.
@@ -39,4 +53,6 @@ http:
           "X{{ $a }}Session{{ $b }}Handle": ""
           "X{{ $a }}Session{{ $b }}Level": ""
           "X{{ $a }}Session{{ $b }}Places": ""
-          # {{ end }}{{ end }}
+          # Also other spellings of the browser's address. {{ if ne (print $a $b) "--" }}
+          "X{{ $a }}Forwarded{{ $b }}For": ""
+          # {{ end }}{{ end }}{{ end }}
