@@ -81,7 +81,7 @@ struct PatchTests {
 
     @Test("a patch restores its save, and changes no other value", arguments: 0..<UInt64(40))
     func restored(seed: UInt64) throws {
-        var random = SeededRandom(seed: seed)
+        var random = SeededRandom(seed)
         func text(_ range: Range<Int>) -> String {
             (0..<Int.random(in: range, using: &random)).map { _ in
                 Bool.random(using: &random) ? "a" : "b"

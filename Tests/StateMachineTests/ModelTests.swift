@@ -118,7 +118,7 @@ private struct Histories {
         case .prove(let proof): check(proof.handle)
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
         case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited,
-            .applications, .endApplication:
+            .applications, .endApplication, .patch:
             break
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
             .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget:

@@ -2,6 +2,7 @@
 import argparse
 import contextlib
 import functools
+import os
 import pathlib
 import re
 import secrets
@@ -60,7 +61,16 @@ def add_users(cluster: Cluster) -> Callable[[], Connection]:
     return connect
 
 
-def usage(processes: list[int], workers: list[Worker]) -> Figures:
+def written_bytes(work: pathlib.Path, counters: list[str]) -> int:
+    """Prefers the device's count. That of a process has whole units of the page cache, of which only a part is written."""
+    os.sync()
+    device = work.stat().st_dev
+    with contextlib.suppress(FileNotFoundError):
+        return 512 * int(pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6])
+    return sum(int(re.findall(r"(?m)^write_bytes: (\d+)", text)[0]) for text in counters)
+
+
+def usage(work: pathlib.Path, processes: list[int], workers: list[Worker]) -> Figures:
     """Includes the children with which Redis rewrites its files."""
     def read(name: str) -> list[str]:
         return [pathlib.Path(f"/proc/{process}/{name}").read_text() for process in processes]
@@ -69,7 +79,7 @@ def usage(processes: list[int], workers: list[Worker]) -> Figures:
     sockets = subprocess.run(["ss", "-tinpO"], capture_output=True, text=True, check=True).stdout
     return {
         "microseconds": 1e4 * sum(int(ticks) for text in read("stat") for ticks in text.rpartition(")")[2].split()[11:15]),
-        "disk-bytes": sum(int(re.findall(r"(?m)^write_bytes: (\d+)", text)[0]) for text in read("io")) / len(processes),
+        "disk-bytes": written_bytes(work, read("io")) / len(processes),
         "peer-bytes": sum(
             int(sent) for port, process, sent in re.findall(r":(\d+) +users:.*?pid=(\d+).*bytes_sent:(\d+)", sockets)
             if int(process) in processes and int(port) not in clients
@@ -103,11 +113,10 @@ def measure_one(options: argparse.Namespace, load: str, name: str) -> Figures:
 
         workers = list(pool.map(create, range(WORKERS)))
         run(workers[0].warm_up)
-        before = usage(server.processes, workers)
+        before = usage(options.work, server.processes, workers)
         took = run(seconds)
-        found: Figures = {
-            figure: round((value - before[figure]) / len(took)) for figure, value in usage(server.processes, workers).items()
-        }
+        after = usage(options.work, server.processes, workers)
+        found: Figures = {figure: round((after[figure] - before[figure]) / len(took)) for figure in after}
         found["rate"] = round(len(run(seconds / 8, is_paced=False)) * 8 / seconds)
         return found | {f"p{share}": round(took[len(took) * share // 100] * 1e3, 1) for share in (50, 99)}
 

@@ -15,7 +15,7 @@ MIXES = {"pages": (0.7, 0.25), "flask": (0.85, 0.05), "laravel": (0, 0.9), "new 
 class Pages:
     """A middleware reads a session of 2 to 30 KB, and saves it."""
 
-    count, rate, warm_up = 8_000, 300, 5
+    count, rate, warm_up = 8_000, 300, 10
 
     def __init__(self, connection: Connection, number: int, mix: str) -> None:
         self.connection, self.dice, self.mix = connection, random.Random(number), MIXES[mix]

@@ -164,7 +164,7 @@ struct PlainMachine {
             for handle in sessions(under: end.name) { _ = self.end(handle, end.note) }
             return .ok
         case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited,
-            .applications, .endApplication:
+            .applications, .endApplication, .patch:
             return .ok
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
             preconditionFailure("the model is of level 1")
