@@ -9,6 +9,7 @@ import random
 import subprocess
 import threading
 import time
+from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from cryptography.hazmat.primitives import hashes, serialization
@@ -25,6 +26,10 @@ class Network(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", port), Proxy)
         self.backend, self.nodes = backend, nodes
         self.is_lossy = self.is_cut = False
+        # By path: runs once before a request is passed on.
+        self.delays: dict[str, Callable[[], object]] = {}
+        # By path: the status of a web page that replaces one reply.
+        self.pages: dict[str, int] = {}
         self.lock = threading.Lock()
         # For the refreshes with a proof, those without, and the backend's routes.
         self.counts: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
@@ -42,12 +47,16 @@ class Proxy(BaseHTTPRequestHandler):
     server: Network
 
     def do_POST(self) -> None:
-        is_gateway = self.path.startswith("/auth/")
+        is_gateway = self.path.startswith(("/auth/", "/v1/"))
         port = random.choice(self.server.nodes) if is_gateway else self.server.backend
         node = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)
         # If the node is down, the phone gets no reply.
         with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(node):
             form = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            self.server.delays.pop(self.path, lambda: None)()
+            if status := self.server.pages.pop(self.path, None):
+                self.wfile.write(b"HTTP/1.0 %d Page\r\nLocation: /moved\r\nContent-Length: 3\r\n\r\n<p>" % status)
+                return
             node.request(self.command, self.path, form, {**dict(self.headers.items()), "X-Forwarded-For": "127.0.0.1"})
             reply = node.getresponse()
             body = reply.read()

@@ -1,6 +1,8 @@
 """The trials of scripts/prove phones, whose header describes them."""
 import argparse
 import contextlib
+import http.client
+import json
 import pathlib
 import random
 import signal
@@ -11,9 +13,10 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 from device import TIMEOUT, App, Device, Network
-from harness import NODES, ROOT, Nodes, configuration, free_ports, say
+from harness import NODES, ROOT, Nodes, configuration, free_ports, is_listening, say, wait_until
 
 EXAMPLES = ROOT / "docs/examples/Phones"
 GRACE = 1
@@ -25,17 +28,21 @@ def start_servers(work: pathlib.Path, stack: contextlib.ExitStack) -> tuple[Node
     public, backend, *free = free_ports(2 + 4 * len(NODES))
     network = stack.enter_context(Network(public, backend, [free.pop() for _ in NODES]))
     threading.Thread(target=network.serve_forever, daemon=True).start()
-    gateway = f"gateway: {{trusted-proxies: [127.0.0.1], public-url: 'http://127.0.0.1:{public}', oauth: on}}"
-    ports = [(free.pop(), free.pop(), free.pop(), http) for http in network.nodes]
+    gateway = f"gateway: {{trusted-proxies: [127.0.0.1], public-url: 'http://127.0.0.1:{public}', oauth: standard}}"
+    ports = [(free.pop(), free.pop(), free.pop(), port) for port in network.nodes]
     nodes = Nodes(work, configuration(f"groups: 2\n{gateway}", ports))
     stack.callback(nodes.stop)
     nodes.start().tool(f"policy set mobile --preset mobile --grace {GRACE}")
-    settings = {"PORT": str(backend), "HOLDFAST_URLS": ",".join(f"http://127.0.0.1:{port}" for port in network.nodes)}
+    start_backend(backend, network.nodes, stack)
+    return nodes, network
+
+
+def start_backend(port: int, nodes: list[int], stack: contextlib.ExitStack) -> None:
+    settings = {"PORT": str(port), "HOLDFAST_URLS": ",".join(f"http://127.0.0.1:{node}" for node in nodes)}
     server = subprocess.Popen(
         [sys.executable, EXAMPLES / "backend.py"], env=settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
     )
     stack.callback(server.kill)
-    return nodes, network
 
 
 def pause(phones: list[list[App]], network: Network, kind: str) -> None:
@@ -120,6 +127,50 @@ def try_endings(app: App, widget: App, start: Callable[[Device], App]) -> None:
     say(f"ok, {app.device.name}: a step-up, a logout and a copied token")
 
 
+def try_logouts(app: App, widget: App, network: Network) -> None:
+    def expect_logout(what: str) -> None:
+        app.do("me", "logged out: logout")
+        sessions = post(network.nodes[0], "/v1/sessions/list", {"subject": "bob"})["sessions"]
+        assert not sessions, f"a session lives after {what}"
+        say(f"ok: the logout holds after {what}")
+
+    login = LOGIN.replace("alice", "bob")
+    app.do(login)
+    network.delays["/login"] = lambda: widget.do("logout")
+    app.do(STEP_UP.replace("alice", "bob"), "logged out: logout")
+    expect_logout("a late step-up")
+    for status in (200, 307):
+        app.do(login)
+        network.pages = {"/auth/revoke": status, "/moved": 200}
+        app.do("logout")
+        assert "/moved" in network.pages, "the phone has followed a redirect"
+        expect_logout(f"a web page with the status {status}")
+
+
+def try_password(network: Network, stack: contextlib.ExitStack) -> None:
+    """Changes the password while the CREATE of a login is on its way."""
+    (port,) = free_ports(1)
+    start_backend(port, [network.server_port], stack)
+    wait_until(lambda: is_listening(port), "the backend does not listen")
+    old = {"user": "carol", "password": "demo"}
+    token = post(port, "/login", old)["access_token"]
+    assert post(port, "/password", {"password": "wrong", "newPassword": "new"}, token) == 403
+    network.delays["/v1/sessions"] = lambda: post(port, "/password", old | {"newPassword": "new"}, token)
+    assert post(port, "/login", old) == 401, "a login has outlived its password"
+    assert not post(network.nodes[0], "/v1/sessions/list", {"subject": "carol"})["sessions"]
+    assert post(port, "/login", old | {"password": "new"})["access_token"]
+    say("ok: a change of the password ends a login in flight")
+
+
+def post(port: int, path: str, members: dict[str, str], token: str = "") -> Any:
+    """Returns the reply's JSON, or a status other than 200."""
+    headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)) as server:
+        server.request("POST", path, json.dumps(members), headers)
+        reply = server.getresponse()
+        return json.load(reply) if reply.status == 200 else reply.status
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/prove phones")
     parser.add_argument("--refreshes", type=int)
@@ -144,6 +195,9 @@ def main() -> None:
         try_pauses(phones, nodes, network, options.refreshes or (15 if options.short else 10_000), options.short)
         for app, widget in phones:
             try_endings(app, widget, start)
+        if not options.short:
+            try_logouts(app, widget, network)
+            try_password(network, stack)
 
 
 if __name__ == "__main__":
