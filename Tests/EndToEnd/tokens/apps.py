@@ -152,6 +152,7 @@ def try_routes(site: Deployment) -> None:
     expect("insufficient_user_authentication" in weak.headers["WWW-Authenticate"], f"a weak login: {weak.headers}")
     expect_status(page(site.api("sessions", subject="routes", aal=2)["id"], URL + "/admin"), 200, "a strong login")
     expect_status(post("/auth/token?wait=invalid"), 200, "a refresh with a query")
+    expect("issued_at" not in post("/auth/token").json(), "a reply has issued_at, which some libraries read as seconds")
     expect_status(post("/auth/bind"), 401, "a browser without cookies")
     for verb, nodes in (("crash", NODES[1:]), ("stop", NODES), ("crash", NODES)):
         with site.failure(verb, *nodes):

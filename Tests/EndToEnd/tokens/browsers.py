@@ -11,6 +11,7 @@ from harness import expect, say, wait_until
 REFRESH_COOKIE = "__Secure-holdfast-refresh"
 ID_SECONDS = 600
 FLAGS = ("--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--remote-debugging-pipe",
+         "--host-resolver-rules=MAP * 127.0.0.1",
          "--enable-features=DeviceBoundSessions,EnableBoundSessionCredentialsSoftwareKeysForManualTesting")
 
 

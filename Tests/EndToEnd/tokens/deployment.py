@@ -12,6 +12,7 @@ import requests  # type: ignore[import]
 from harness import NODES, ROOT, Nodes, configuration, expect, running, wait_until
 
 URL = "https://localhost:8000"
+APP_ORIGIN = "https://spa.example.test:8000"
 COOKIE = "__Host-session"
 CACHE_SECONDS = 6
 CONFIGURATION = configuration(f"""groups: 3
@@ -19,7 +20,7 @@ transport: {{peers: tls, clients: both}}
 gateway:
   trusted-proxies: [127.0.0.1]
   public-url: {URL}
-  oauth: on
+  oauth: standard
   bound-cookies: on
   introspection-cache: {CACHE_SECONDS}s""")
 
@@ -54,11 +55,12 @@ class Deployment(Nodes):
 
     def set_up(self) -> None:
         self.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "site.key", "-out", "site.pem",
-                 "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost")
+                 "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost,DNS:*.example.test")
         self.start()
         self.write("ca.pem", self.tool("certs ca"))
         self.tool("policy set mobile --preset mobile")
         self.tool("policy set browser --idle 1200 --grace 5")
+        self.tool("policy set brief --idle 6")
         for user, role in (("backend", "app"), ("gateway", "check")):
             self.passwords[user] = json.loads(self.tool(f"users add {user} --role {role} --json"))["password"]
 
@@ -105,12 +107,13 @@ class Deployment(Nodes):
         return running(self.work, 8000, "/usr/sbin/nginx", "-e", "stderr", "-p", self.work, "-c", path)
 
     def proxy(self) -> contextlib.AbstractContextManager[int]:
-        """Runs the example with a certificate, and with 'acr'."""
+        """Runs the example with a certificate, 'acr' and a single-page app."""
+        cors = {"# https://spa.example.com": APP_ORIGIN}
         if not self.uses_caddy:
             tls = ":8000 ssl; ssl_certificate site.pem; ssl_certificate_key site.key;"
-            return self.nginx(example("nginx.conf", {":8000;": tls, "?aal=2;": "?aal=2&acr=2;"}))
-        text = example("Caddyfile", {"http://127.0.0.1:8000 {": URL + " {\ntls site.pem site.key",
-                                     "&aal=": "&acr={vars.aal}&aal="})
+            return self.nginx(example("nginx.conf", {":8000;": tls, "?aal=2;": "?aal=2&acr=2;", **cors}))
+        text = example("Caddyfile", {"http://127.0.0.1:8000 {": "https://:8000 {\ntls site.pem site.key",
+                                     "&aal=": "&acr={vars.aal}&aal=", **cors})
         self.write("Caddyfile", "{\nadmin off\nauto_https off\n}\n" + text)
         return running(self.work, 8000, "caddy", "run")
 
@@ -122,6 +125,8 @@ class Application(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         self.send_response(200)
+        if self.path.startswith("/login?next="):
+            self.send_header("Refresh", "0; url=" + self.path.partition("=")[2])
         if self.path.startswith("/login/"):
             session = self.site.api("sessions", subject=self.path.removeprefix("/login/"), policy="browser", challenge=True)
             self.send_header("Set-Cookie", f"{COOKIE}={session['id']}; Path=/; Secure; HttpOnly; SameSite=Lax")

@@ -15,9 +15,10 @@ from caches import try_introspection
 from deployment import Application, Deployment
 from flood import try_flood
 from harness import say
+from origins import try_origins, try_polling
 
 PARTS = {"routes": try_routes, "libraries": try_libraries, "flood": try_flood, "introspection": try_introspection,
-         "browser": try_browser, "expiry": try_expiry}
+         "origins": try_origins, "polling": try_polling, "browser": try_browser, "expiry": try_expiry}
 
 
 def main() -> None:

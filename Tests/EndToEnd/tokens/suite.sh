@@ -9,6 +9,8 @@
 #                  killed and frozen in turn. No user may be logged out.
 #   flood          bad proofs are refused and change nothing, while other clients are served
 #   introspection  the caches of Apache and nginx keep an active user logged in, and no id beyond its end
+#   origins        in Chromium: CORS, bound logins at sibling hosts, and one that returns from another site
+#   polling        polling lets a session expire, and no browser can mark another request as polling
 #   browser        Chromium binds, refreshes, survives an outage and logs out; copied cookies stop working
 #   expiry         copied cookies also stop working if their owner is idle (waits ten minutes)
 #
