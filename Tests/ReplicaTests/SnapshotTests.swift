@@ -147,11 +147,15 @@ struct SnapshotTests {
                 policy.isDue(at: LogIndex(1), storedIndex: .zero, stateBytes: stateBytes, tick: $0)
             }
         }
-        policy.recordApplied(bytes: enough - 1)
+        policy.recordApplied(bytes: enough - 1, commands: 4_000)
         #expect(dueTicks(stateBytes: 0).isEmpty)
         policy.recordApplied(bytes: 1)
         #expect(dueTicks(stateBytes: 8 * enough) == [minute, 2 * minute])
         #expect(dueTicks(stateBytes: 9 * enough).isEmpty)
+        policy.recordRestored(at: .zero)
+        policy.recordApplied(bytes: enough, commands: 10)
+        #expect(dueTicks(stateBytes: 3 * enough).isEmpty, "large values replay quickly")
+        #expect(dueTicks(stateBytes: 2 * enough) == [minute, 2 * minute])
     }
 
     @Test

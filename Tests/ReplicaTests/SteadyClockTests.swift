@@ -51,7 +51,7 @@ struct SteadyClockTests {
         #expect(read(2_000, wall: Self.month) == 3_000)
         #expect(read(2_050, wall: 2_050) == 3_046, "it runs at 15/16")
         for passed in 2_051..<10_000 as Range<UInt64> { _ = read(passed, wall: passed) }
-        #expect(read(10_000, wall: 10_000) == 10_500, "however often it is read")
+        #expect(10_500 - read(10_000, wall: 10_000) < 8, "rounding costs under 1 ms a second")
         #expect(read(20_000, wall: 20_000) == 20_000)
     }
 
@@ -112,6 +112,18 @@ struct SteadyClockTests {
         #expect(read(16_000, wall: 16_000) == Self.month + 16_000)
         report(16_000, from: 3, wall: 16_000, at: 16_000)
         #expect(read(32_000, wall: 32_000) == Self.month + 31_000)
+    }
+
+    @Test("what a fast monotonic clock has gained is not spent when the reference jumps")
+    func noSavedGain() {
+        var slow = SlowClock()
+        slow.advance(to: .zero, beside: Self.time(0))
+        slow.raise(to: Self.time(Self.month))
+        for second in 1...101 as ClosedRange<UInt64> {
+            let reference = second <= 100 ? second * 1_000 : 500_000
+            slow.advance(to: Instant(second * 1_600_000_000), beside: Self.time(reference))
+        }
+        #expect(slow.time == Self.time(Self.month + 101_500))
     }
 
     @Test("in a group whose log is a month ahead, timeouts elapse, and none early")

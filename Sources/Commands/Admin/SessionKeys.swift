@@ -51,7 +51,7 @@ package enum SessionKeysRequest: Sendable {
             text = "has seen no key: check its prefix and its database"
         } else if count("logins") >= 100, count("logouts") == 0 {
             text =
-                "has seen many logins and no logout: the application must delete the key when it logs out"
+                "has seen many logins and no logout: a logout must delete the key"
         } else {
             return []
         }
