@@ -288,6 +288,8 @@ package struct Replica: Sendable {
         loggedTime.advance(to: clock, beside: wallTime)
         loggedTime.raise(to: machine.time)
         time = max(wallTime, loggedTime.time)
+        // Only a log that is ahead needs a clock: that of a starting node may still step back.
+        if time == wallTime { loggedTime = SlowClock() }
         raft.timeOfDay = time.millisecondsSince1970
         applyBudget = tuning.appliedPerTurnMax
         stepsBeforeTurn = machine.steps

@@ -126,12 +126,31 @@ struct SteadyClockTests {
         #expect(slow.time == Self.time(Self.month + 101_500))
     }
 
+    @Test("a follower keeps no time that was never logged, when its node's clock steps back")
+    func unlogged() {
+        var group = Group()
+        let leader = group.elect()
+        group.write(store("a"), at: leader)
+        group.rest()
+        let follower = group.followers(of: leader)[0]
+        var (replica, effects) = (group[follower], ReplicaEffects())
+        let later = group.clock(of: follower).advanced(by: 16_000_000_000)
+        for seconds in [16, 10] as [UInt64] {
+            let wall = group.now.advanced(by: .seconds(seconds))
+            replica.endTurn(wallTime: wall, monotonicTime: later, into: &effects)
+            #expect(replica.time == wall)
+        }
+    }
+
     @Test("in a group whose log is a month ahead, timeouts elapse, and none early")
     func logAhead() {
         var group = Group()
         let leader = group.elect()
         let wrong = group.now.advanced(by: Milliseconds(Self.month))
-        group.members[group.index(of: leader)].replica.loggedTime.raise(to: wrong)
+        var ahead = SlowClock()
+        ahead.advance(to: group.clock(of: leader), beside: group.now)
+        ahead.raise(to: wrong)
+        group.members[group.index(of: leader)].replica.loggedTime = ahead
         group.write(store("a"), at: leader)
         group.members[group.index(of: leader)].replica.loggedTime = SlowClock()
         group.write(login(1, life: .seconds(15)), at: leader)
