@@ -42,7 +42,7 @@ extension Visitor {
         let writes = (0..<3).map { _ in
             let page = Self.page(cluster.random.pick([97, 98, 99]))
             return cluster.random.oneIn(5)
-                ? cluster.random.pick(["FLUSHDB", "DEL page", "RENAME page old"])
+                ? cluster.random.pick(["FLUSHDB", "DEL page", "UNLINK old page"])
                 : "SET page \(page) GET PX \(cluster.random.pick([5, 50, 50_000]))"
         }
         send((["SELECT 7"] + writes + ["SELECT 0"]).map { ($0, []) }) { [self] replies in
