@@ -54,8 +54,9 @@ extension Replica {
             }
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
-            if isApplyLagging || isCommitBacklogged || !proposals.enqueue(command, token, at: ticks)
-            {
+            // With a limit on memory, a follower may only be waiting for its snapshot.
+            let isBehind = isApplyLagging || isCommitBacklogged && memoryLimit == nil
+            if isBehind || !proposals.enqueue(command, token, at: ticks) {
                 effects.answer(token, .overloaded)
             }
         case .read, .validate:

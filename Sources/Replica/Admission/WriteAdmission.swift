@@ -279,7 +279,7 @@ extension WaitingWrite {
 
 extension ErrorReply {
     fileprivate static let slowDisk = notDone(
-        "OVERLOADED the leader's disk does not keep up with the writes",
+        "OVERLOADED a disk does not keep up with the writes",
         advice: ", try later"
     )
 }

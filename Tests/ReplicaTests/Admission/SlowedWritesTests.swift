@@ -137,4 +137,19 @@ struct SlowedWritesTests {
         group.tickAll(count: 8)
         #expect(group.answers.words(save) == [isMachineFull ? nil : .applied])
     }
+
+    @Test(
+        "while a needed follower has no memory, writes wait for their whole time limit",
+        arguments: [5, 31]
+    )
+    mutating func fullFollower(ticks: Int) {
+        neededFollower(isMachineFull: true)
+        group.tickAll(count: 10)
+        let later = group.submit([.write(login(1))], at: leader, client: 2)
+        group.tickAll(count: ticks)
+        group.setLogRoom(2, at: group.followers(of: leader)[1])
+        group.tickAll(count: 8)
+        #expect(group.answers.words(later) != [nil])
+        #expect((group[leader].machine.status(1) == .valid) == (ticks < 30))
+    }
 }
