@@ -40,7 +40,12 @@ struct PolicySet: AsyncParsableCommand {
     @Option(help: "Maximum idle timeout; 0 for no limit.")
     var idle: Int?
 
-    @Option(help: "Log the use of a session only this often. It can outlive --idle by as long.")
+    @Option(
+        help: """
+            Log the use of a session only this often; it can outlive --idle by as long. Acts as at \
+            most a quarter of --idle, and at least a sixteenth or a minute.
+            """
+    )
     var touch: Int?
 
     @Option(help: "Maximum absolute timeout, counted from the login.")
@@ -113,6 +118,11 @@ struct PolicySet: AsyncParsableCommand {
                 throw error
             }
             options.show(policy.report)
+        }
+        if touch != nil, let limit = preset?.policy(name).longestIdleTimeout,
+            policy.longestIdleTimeout ?? limit > limit
+        {
+            reportError("warning: with --touch, idle sessions outlive the preset; lower --idle")
         }
     }
 
@@ -292,7 +302,9 @@ extension Policy {
             let interval =
                 idle.map { Self.text(touchInterval(idle: $0)) }
                 ?? "\(Self.text(touchEvery)) (at most a quarter of its idle timeout)"
-            lines.append("  has its use logged every \(interval), and may end so much later")
+            lines.append(
+                "  has its use logged once in \(interval); its idle timeout is that inexact"
+            )
         }
         let scope = countsOwnSessions ? "of this policy" : "of any policy"
         switch cap {
