@@ -122,12 +122,13 @@ def measure_one(options: argparse.Namespace, load: str, name: str) -> Figures:
 
 
 def measure(options: argparse.Namespace, loads: tuple[str, ...] = (*MIXES, "sessions")) -> tuple[dict[str, object], list[str]]:
-    cases, lines = [], [f"{'':<24}" + "".join(f"{title:>14}" for title in COLUMNS.values())]
+    cases: list[dict[str, object]] = []
+    lines = [f"{'':<24}" + "".join(f"{title:>14}" for title in COLUMNS.values())]
     for load in loads:
         for name in ["redis", *["redisraft"] * bool(options.redisraft), "holdfast", *["earlier"] * bool(options.against)]:
             if re.search(options.match or "", f"{load} {name}"):
                 say(f"{load} on {name} ...")
                 found = measure_one(options, load, name)
-                cases.append({"load": load, "server": name, **found})
+                cases.append(dict(found, load=load, server=name))
                 lines.append(f"{load:<12}{name:<12}" + "".join(f"{found[figure]:>14,}" for figure in COLUMNS))
     return {"real": cases}, [*lines, "CPU time of all servers, and bytes: for each page or validation at the usual rate"]
