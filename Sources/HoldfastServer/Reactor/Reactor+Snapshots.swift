@@ -6,7 +6,6 @@ import NIOConcurrencyHelpers
 import NIOCore
 import RaftCore
 import Replica
-import Routing
 import StateMachine
 import Synchronization
 
@@ -25,8 +24,7 @@ extension Reactor {
         guard let largest = logBudget.largestOverBudget(uses, floor: floor, hasRoom: hasRoom) else {
             return
         }
-        let owner = reactors[directory[GroupID(.init(largest))].reactor]
-        owner.loop.execute { owner.groups[largest]?.replica.shrinkLog() }
+        groups[largest]?.replica.shrinkLog()
     }
 
     /// Submits the group's pending work: a snapshot to write, and chunks to read or to store.

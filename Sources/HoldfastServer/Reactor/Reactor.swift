@@ -202,7 +202,7 @@ final class Reactor: @unchecked Sendable {
         endTrials()
         if ticks.isMultiple(of: Limits.publishTicks) {
             publishGroups()
-            if index == 0 { enforceLogBudget() }
+            enforceLogBudget()
         }
         balanceLeaders()
         sendSentinelClientsAway()
