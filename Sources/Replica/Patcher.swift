@@ -62,7 +62,7 @@ struct Patcher: Sendable {
         var encoded = writes
         for (index, write) in writes.enumerated() {
             defer { earlier.add(write, in: machine) }
-            guard let save = Self.save(in: write) else { continue }
+            guard Self.isLargeSave(write), let save = Self.save(in: write) else { continue }
             let key = machine.keyspace.hash(save[1])
             if earlier.spares(key), unapplied.allSatisfy({ $0.spares(key) }),
                 let patch = Patch(save, in: machine.keyspace, until: earlier.time)

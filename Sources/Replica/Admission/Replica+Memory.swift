@@ -65,13 +65,11 @@ extension Replica {
             relieve(node, &effects)
         }
         guard proposals.waiting.count > 0 else { return }
-        var logRoom = memoryLimit?.logRoom ?? .unlimited
-        // The leader sees that a needed follower has no room only by the commits that it delays.
-        if isCommitBacklogged, memoryLimit != nil { logRoom.bytes = .min / 2 }
         admission.situation = WriteAdmission.Situation(
             space: space,
             node: node,
-            logRoom: logRoom,
+            logRoom: memoryLimit?.logRoom ?? .unlimited,
+            isFollowerBehind: isCommitBacklogged && memoryLimit != nil,
             reserved: reserved,
             tick: ticks,
             overdueTick: ticks - backlogTicks,

@@ -2,7 +2,7 @@
 //
 //     rule     the write waits while                      it is refused if
 //     disk                                                the disk has filled up while it waited
-//     log      the snapshots are behind (`LogBudget`)     it has waited for its whole time limit
+//     log      snapshots (`LogBudget`) or commits lag     it has waited for its whole time limit
 //     flight   unapplied writes may take the same room
 //     work     much work is logged and not yet applied    it is expensive, and has waited long
 //     budget                                              it exceeds `Price.budget`
@@ -49,6 +49,8 @@ struct WriteAdmission: Sendable {
         var space = SpaceLevel.ample
         var node: Allowance?
         var logRoom = LogRoom.unlimited
+        /// A leader sees that a needed follower has no room only by the commits that it delays.
+        var isFollowerBehind = false
         var reserved = Reservation()
         var tick = 0
         /// Writes of these ticks, or earlier ones, have waited long, or for their time limit.
@@ -107,9 +109,8 @@ struct WriteAdmission: Sendable {
 
     private func logRule(_ write: WaitingWrite) -> Verdict? {
         let room = situation.logRoom
-        guard write.isAhead ? room.stopsSmallWrites : room.isUsedUp, longQuote == nil else {
-            return nil
-        }
+        let isFull = write.isAhead ? room.stopsSmallWrites : room.isUsedUp
+        guard isFull || situation.isFollowerBehind, longQuote == nil else { return nil }
         let start =
             lastAccepted.client == write.token.client
             ? max(write.tick, lastAccepted.tick) : write.tick
