@@ -37,9 +37,16 @@ function limitCell(app) {
 const databaseTable = new PagedTable("databases", ["Database", "Application", "Keys", "Memory"], (each) =>
   [each.database, each.app, exact(each.keys), size(each.memory)]);
 
+/** The latest rules for session keys. */
+let keyRules = [];
+
+/** Counts as the overview does: with the keys that a rule covers. */
+const sessionsOf = (app) =>
+  keyRules.filter((rule) => app.databases.includes(rule.database)).reduce((sum, rule) => sum + rule.keys, app.sessions);
+
 const applicationHeads = ["Application", "Databases", "Sessions", "Keys", "Memory", "Limit per node"];
 const applicationTable = new PagedTable("applications", applicationHeads, (app) => [
-  app.name, ranges(app.databases) || "none", exact(app.sessions), exact(app.keys), size(app.memory), limitCell(app),
+  app.name, ranges(app.databases) || "none", exact(sessionsOf(app)), exact(app.keys), size(app.memory), limitCell(app),
 ]);
 
 function dropApplications(reason) {
@@ -70,9 +77,10 @@ const ruleTable = new PagedTable("rules", ["Prefix", "Database", "Keys", "Logins
 
 async function refreshRules() {
   try {
-    const rules = await ask("dashboard/rules");
-    ruleTable.show(rules);
-    setText("rules-note", rules.length === 0 ? "None. 'holdfast session-keys add' makes a middleware's logouts final." : "");
+    keyRules = await ask("dashboard/rules");
+    if (usage) applicationTable.show(usage.apps);
+    ruleTable.show(keyRules);
+    setText("rules-note", keyRules.length === 0 ? "None. 'holdfast session-keys add' makes a middleware's logouts final." : "");
   } catch (error) {
     ruleTable.show([]);
     setText("rules-note", `Unknown: ${error.message}.`);
