@@ -83,4 +83,6 @@ extension ClusterLevel {
     package static var bindingsByHost: Self { fifth }
     /// A policy can choose how often uses are logged.
     package static var touchIntervals: Self { fifth }
+    /// An application can get its databases and its users in one step.
+    package static var jointMoves: Self { fifth }
 }

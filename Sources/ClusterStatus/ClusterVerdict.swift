@@ -164,7 +164,7 @@ extension ClusterStatus {
         } + fullShares
     }
 
-    fileprivate var clockWarnings: [String] {
+    package var clockWarnings: [String] {
         // After a pause, a node's reports of the other clocks are a few seconds old.
         let secondsMin = 10
         let members = nodes.filter(\.isMember)
@@ -184,7 +184,7 @@ extension ClusterStatus {
     }
 
     /// Begins at 90 %, as the alert does: a write is refused before the share reaches 100 %.
-    private var fullShares: [String] {
+    package var fullShares: [String] {
         let current = nodes.filter { $0.isMember && !$0.isAwaitingUsers }
         let shares = Dictionary(current.flatMap(\.usedShares), uniquingKeysWith: max)
         return shares.filter { $0.value >= 90 }.sorted { $0.key < $1.key }.map {

@@ -74,13 +74,17 @@ package struct NodeReport: Sendable {
     package var hasLeft = false
     /// After a start, the node admits no clients until it has the latest users.
     package var isAwaitingUsers = false
-    /// `nil` in a report that was parsed from INFO.
+    /// `nil` from an older release.
     package var reload: Reload?
     /// The backup that the node's data was restored from, if any, as `name=value,name=value`.
     package var restored: String?
 
     /// When a backup was last completed, in seconds since 1970; 0 if none was recorded.
     package var lastBackup: UInt64 = 0
+    /// When a writer of the list of logouts last reported to this process that it has caught up.
+    package var lastLogoutList: UInt64 = 0
+    /// The databases with an import that has not ended.
+    package var imports: [Int] = []
 
     /// Attempts with session ids that do not exist.
     package var unknownIDs = RefusedAttempts()
@@ -223,6 +227,10 @@ extension NodeReport {
         }
         if let ailment { lines.append("unfit:\(ailment.name)") }
         if !badLinks.isEmpty { lines.append("bad_links:\(badLinks.joined(separator: ","))") }
+        if lastLogoutList > 0 { lines.append("last_logout_list_time:\(lastLogoutList)") }
+        if !imports.isEmpty {
+            lines.append("imports:" + imports.map(String.init).joined(separator: ","))
+        }
         if leadsLast { lines.append("leads_last:1") }
         if isStopping { lines.append("stopping:1") }
         if isAwaitingUsers { lines.append("awaiting_users:1") }
@@ -250,6 +258,11 @@ extension NodeReport {
     }
 
     package init(of node: NodeConfiguration, _ info: InfoReply) {
+        func list(_ name: String) -> [String] {
+            (info[name] ?? "").utf8.split(separator: UInt8(ascii: ",")).map {
+                String(decoding: $0, as: UTF8.self)
+            }
+        }
         name = node.name
         id = node.number
         reportedID = info["node"].flatMap { UInt64($0) }
@@ -280,10 +293,10 @@ extension NodeReport {
         atRestKeys = HeldKeys(text: info["at_rest_keys"])
         transportKeys = HeldKeys(text: info["transport_keys"])
         certificateSeconds = info["tls_cert_expires_in_seconds"].flatMap { Int64($0) }
-        refuses = (info["refuses_disks_of"] ?? "").split(separator: ",").compactMap { UInt64($0) }
-        waitsFor = (info["waits_for"] ?? "").split(separator: ",").map(String.init)
+        refuses = list("refuses_disks_of").compactMap { UInt64($0) }
+        waitsFor = list("waits_for")
         ailment = Ailment.allCases.first { $0.name == info["unfit"] }
-        badLinks = (info["bad_links"] ?? "").split(separator: ",").map(String.init)
+        badLinks = list("bad_links")
         leadsLast = info["leads_last"] == "1"
         isStopping = info["stopping"] == "1"
         isAwaitingUsers = info["awaiting_users"] == "1"
@@ -292,6 +305,11 @@ extension NodeReport {
         isTogether = info["database_0"] == "together"
         restored = info["restored"]
         lastBackup = info["last_backup_time"].flatMap { UInt64($0) } ?? 0
+        lastLogoutList = UInt64(clamping: info.number("last_logout_list_time"))
+        reload = info["config_last_reload_success_time"].flatMap { UInt64($0) }.map(Reload.init)
+        reload?.isSuccessful = info["config_last_reload_successful"] == "1"
+        reload?.pending = list("config_needs_restart")
+        imports = list("imports").compactMap { Int($0) }
         unknownIDs = RefusedAttempts("unknown_ids", info)
         denials = RefusedAttempts("denials", info)
         reads = Histogram(info["reads_usec"] ?? "")

@@ -3,8 +3,8 @@
 package import HoldfastWire
 
 /// The fields of a map; RESP2 sends it as an array.
-package struct ReplyFields {
-    private var pairs: [RESPPair] = []
+package struct ReplyFields: Sendable {
+    package private(set) var pairs: [RESPPair] = []
 
     package init(_ value: RESPValue) {
         switch value {

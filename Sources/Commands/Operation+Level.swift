@@ -20,6 +20,7 @@ extension Operation {
             case .users(let request): request.action.level
             case .login(let login): login.first.action.level
             case .sessionKeys: .sessionKeys
+            case .applications(.change(let change, _)): change.level
             case .applications: .applications
             case .count, .scan, .list, .events, .raiseLevel, .alive: .first
             }

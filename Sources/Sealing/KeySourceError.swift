@@ -143,12 +143,21 @@ extension KeySourceError: CustomStringConvertible {
         " -- For a mounted secret, set mode 0440 and a group of the process where it is defined "
         + "(Kubernetes: 'defaultMode: 0440' and 'fsGroup')."
 
+    private static let outputLabel = ", with the error output: "
+
+    /// Ends a message before it quotes a keys command, whose output can have any secret.
+    package static func withoutOutput(_ message: String) -> String {
+        let bytes = Array(message.utf8)
+        guard let label = bytes.firstRange(of: outputLabel.utf8) else { return message }
+        return String(decoding: bytes[..<label.lowerBound], as: UTF8.self)
+    }
+
     private static func commandFailure(_ failure: String, _ errorOutput: String? = nil) -> String {
         var text = "the keys command \(failure)"
         if let errorOutput {
             text +=
                 errorOutput.isEmpty
-                ? ", without error output" : ", with the error output: \(errorOutput)"
+                ? ", without error output" : outputLabel + errorOutput
         }
         return text + ". Run it by hand as this user: it must print the text of a keys file."
     }

@@ -164,7 +164,7 @@ package struct StateMachine: Sendable {
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end): return apply(end)
         case .user(let command): return users.apply(command, applications)
-        case .applications(let change): return apply(change)
+        case .applications(let change): return users.apply(change, to: &applications)
         case .endApplication(let step): return apply(step)
         // The wrappers are handled above.
         case .time, .attest, .audited, .forwarded, .limited: return .ok

@@ -15,7 +15,7 @@ package enum ApplicationsRequest: Equatable, Sendable {
 }
 
 extension CommandTable {
-    private static let settings = "[DATABASES list] [MAXMEMORY bytes]"
+    private static let settings = "[DATABASES list] [MAXMEMORY bytes] [USER name]..."
 
     static let applications: [CommandRow] = [
         .init(
@@ -35,7 +35,7 @@ extension CommandTable {
         ),
         .init(
             "HOLDFAST APPS ADD name \(settings)",
-            "Adds an application. The list has numbers, separated by commas.",
+            "Adds an application. The list has numbers, separated by commas. The users move to it.",
             .admin,
             .cluster,
             .report,
@@ -105,11 +105,13 @@ extension RequestReader {
 
     fileprivate func changeApplication(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         var settings = ApplicationSettings(name: try applicationName(frame, 3))
-        let isForced = frame.count > 4 && frame.equals(frame.count - 1, "FORCE")
+        let isForced = !frame.count.isMultiple(of: 2) && frame.equals(frame.count - 1, "FORCE")
         var option = OptionCursor(frame, from: 4, to: frame.count - (isForced ? 1 : 0))
         while option.next() {
             switch option {
             case "DATABASES": settings.databases = try databases(frame, option.value())
+            case "USER" where settings.users.count < Limits.users:
+                settings.users.append(try userName(frame, option.value()))
             case "MAXMEMORY":
                 let bytes = Int(clamping: try integer(frame, option.value()))
                 guard 0...Quota.bytesMax ~= bytes else { throw .notInteger }

@@ -15,6 +15,8 @@ package enum BackupCommand: Hashable, Sendable {
     case read(group: UInt16, term: UInt64, index: UInt64, offset: UInt64, tag: UInt64?)
     /// DONE: records that a backup is complete.
     case done
+    /// LISTED: tells one node that the list of logouts is current.
+    case listed
 }
 
 extension CommandTable {
@@ -49,6 +51,14 @@ extension CommandTable {
             .cluster,
             .report,
             local: .backup(.done)
+        ),
+        .init(
+            "HOLDFAST BACKUP LISTED",
+            "Reports to this node that the list of logouts is current, for the metric of its age.",
+            .app,
+            .cluster,
+            .report,
+            local: .backup(.listed)
         ),
     ]
 }

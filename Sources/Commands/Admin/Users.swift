@@ -89,6 +89,14 @@ extension CommandTable {
             .report,
             RequestReader.readSalt
         ),
+        .init(
+            "HOLDFAST USERS MATCH name verifier",
+            "Returns 1 if the user has this verifier.",
+            .admin,
+            .cluster,
+            .report,
+            RequestReader.matchVerifier
+        ),
     ]
 }
 
@@ -155,6 +163,16 @@ extension RequestReader {
         .local(.salt(user: Array(try userName(frame, 3))))
     }
 
+    func matchVerifier(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (name, verifier) = (try userName(frame, 3), try verifier(frame, 4))
+        let action = Action.read { machine in
+            .number(machine.userList.count { $0.name == name && $0.verifiers.contains(verifier) })
+        }
+        var step = KeyedOperation(slot: 0, action: action)
+        step.reach = .anyNode
+        return .keyed(step)
+    }
+
     private static func operation(
         _ request: UsersRequest,
         _ slot: UInt16?
@@ -164,7 +182,7 @@ extension RequestReader {
         return .keyed(slot: slot, action: request.action)
     }
 
-    private func userName(
+    func userName(
         _ frame: RequestFrame,
         _ index: Int
     ) throws(ErrorReply) -> ArraySlice<UInt8> {

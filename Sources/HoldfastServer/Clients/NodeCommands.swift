@@ -9,6 +9,7 @@ import NIOCore
 import RaftCore
 import Requests
 import StateMachine
+import Synchronization
 import Transport
 
 struct NodeCommands {
@@ -72,6 +73,9 @@ struct NodeCommands {
             }
         case .latencies(let names): return reactor.statistics.latencies(of: names)
         case .members(let command): return try start(command)
+        case .backup(.listed):
+            reactor.node.lastLogoutList.store(NodeContext.unixSeconds, ordering: .relaxed)
+            return .ok
         case .backup(.read(let number, let term, let index, let offset, let tag)):
             let group = try reactor.view.group(numbered: number)
             let position = LogPosition(term: Term(term), index: LogIndex(index))

@@ -62,6 +62,11 @@ struct Metrics {
             "Time of the cluster's last complete backup; 0 if there was none.",
             report.lastBackup
         )
+        output.gauge(
+            "holdfast_last_logout_list_timestamp_seconds",
+            "Time at which this node last learned that the list of logouts is current, or 0.",
+            report.lastLogoutList
+        )
         if let reload = report.reload {
             output.gauge(
                 "holdfast_config_last_reload_successful",

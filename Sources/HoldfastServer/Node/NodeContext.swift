@@ -53,6 +53,8 @@ final class NodeContext: Sendable {
     let unusedBytes = Atomic(0)
     /// How far the host's clock is ahead of most others.
     let clockOffsetSeconds = Atomic(0)
+    /// See `NodeReport.lastLogoutList`.
+    let lastLogoutList = Atomic<UInt64>(0)
     let fitness: NIOLockedValueBox<Fitness>
     let memoryWatch = NIOLockedValueBox(MemoryWatch())
     /// The memory of each application that has a limit, by its number.

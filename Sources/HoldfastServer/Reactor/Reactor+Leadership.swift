@@ -54,6 +54,9 @@ extension Reactor {
         status.level = group.replica.machine.level
         (status.values, status.usage) = (gauges.values, group.replica.machine.usage)
         status.lastBackup = group.replica.machine.signals.lastBackup
+        status.imports = status.usage.databases.indices.filter {
+            group.replica.machine.keyspace.isImporting(UInt8($0))
+        }
         status.sessionKeys = group.replica.machine.keyspace.sessionKeys.keyCount
         status.marks = group.replica.machine.keyspace.sessionKeys.markCount
         status.sessions = gauges.sessions + status.sessionKeys

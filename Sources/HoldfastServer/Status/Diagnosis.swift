@@ -5,6 +5,7 @@
 import HoldfastWire
 import Logging
 import NIOConcurrencyHelpers
+import Sealing
 
 struct Diagnosis: Sendable {
     /// Both refer to the node, which has this.
@@ -60,7 +61,7 @@ struct RecentWarnings: Sendable {
         let known = all.firstIndex { $0.message == message }
         var warning = known.map { all.remove(at: $0) } ?? Warning(level: level, message: message)
         warning.metadata = metadata.filter { !Self.omittedKeys.contains($0.key) }.mapValues {
-            "\($0)"
+            KeySourceError.withoutOutput("\($0)")
         }
         (warning.unixSeconds, warning.count) = (unixSeconds, warning.count + 1)
         all = all.suffix(Self.countMax - 1) + [warning]

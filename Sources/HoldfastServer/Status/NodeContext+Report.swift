@@ -55,6 +55,8 @@ extension NodeContext {
         report.clockOffsetSeconds = clockOffsetSeconds.load(ordering: .relaxed)
         report.loggedSecondsAhead = groups.map(\.secondsAhead).max() ?? 0
         report.lastBackup = groups[0].lastBackup
+        report.lastLogoutList = lastLogoutList.load(ordering: .relaxed)
+        report.imports = Set(groups.flatMap(\.imports)).sorted()
         for status in groups { report.add(status) }
         let applications = users.applications
         for quota in applications.quotas {

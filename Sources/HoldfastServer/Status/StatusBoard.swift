@@ -37,6 +37,8 @@ struct GroupStatus: Sendable {
     var usage = Usage.zero
     /// See `Signals.lastBackup`.
     var lastBackup: UInt64 = 0
+    /// See `NodeReport.imports`.
+    var imports: [Int] = []
     /// With the session keys.
     var sessions = 0
     var sessionKeys = 0

@@ -133,9 +133,9 @@ final class UserDirectory: Sendable {
         return user.verifiers.contains(login.verifier) && user.login(by: login.verifier) == login
     }
 
-    /// Returns the salt for a user's second password; `nil` if the first has none.
+    /// Returns the salt that a user's passwords share; `nil` if they were generated.
     func salt(of name: [UInt8]) -> String? {
-        user(named: name).flatMap { PasswordVerifier($0.verifier).salt }
+        user(named: name)?.verifiers.compactMap { PasswordVerifier($0).salt }.first
     }
 
     enum PasswordCheck {

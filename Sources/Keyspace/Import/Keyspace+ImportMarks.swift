@@ -3,7 +3,7 @@
 import HoldfastWire
 
 extension Keyspace {
-    func isImporting(_ database: UInt8) -> Bool {
+    package func isImporting(_ database: UInt8) -> Bool {
         databases[Int(database)].importEndsAt > time && database < Database.selectable
     }
 

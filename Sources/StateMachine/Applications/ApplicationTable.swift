@@ -11,6 +11,8 @@ package struct ApplicationSettings: Equatable, Sendable {
     /// Distinct numbers from 1 to 15.
     package var databases: [UInt8]?
     package var memoryBytesMax: Int?
+    /// The users that move to it. In a step of their own, they would lose their database meanwhile.
+    package var users: [ArraySlice<UInt8>] = []
 
     package init(name: String, databases: [UInt8]? = nil, memoryBytesMax: Int? = nil) {
         (self.name, self.databases, self.memoryBytesMax) = (name, databases, memoryBytesMax)
@@ -21,6 +23,15 @@ package enum ApplicationChange: Equatable, Sendable {
     case add(ApplicationSettings)
     case set(ApplicationSettings)
     case remove(String)
+
+    var settings: ApplicationSettings {
+        switch self {
+        case .add(let settings), .set(let settings): settings
+        case .remove(let name): ApplicationSettings(name: name)
+        }
+    }
+
+    package var level: ClusterLevel { settings.users.isEmpty ? .applications : .jointMoves }
 }
 
 package struct ApplicationTable: Equatable, Sendable {
@@ -154,6 +165,7 @@ package struct ApplicationTable: Equatable, Sendable {
 // The table:   n | n x (settings | is removed u8), beginning with the default application
 // Settings:    name | has databases u8 | length-prefixed numbers | has a limit u8 | bytes
 // A change:    1 add, 2 set or 3 remove | settings
+//              4 add or 5 set | settings | n | n x the name of a user
 
 extension ApplicationTable {
     package func encode(into writer: inout ByteWriter) {
@@ -222,21 +234,32 @@ extension ApplicationSettings {
 
 extension ApplicationChange {
     func encode(into writer: inout ByteWriter) {
-        let (kind, settings): (UInt8, ApplicationSettings) =
+        let users = settings.users
+        let kind: UInt8 =
             switch self {
-            case .add(let settings): (1, settings)
-            case .set(let settings): (2, settings)
-            case .remove(let name): (3, ApplicationSettings(name: name))
+            case .add: users.isEmpty ? 1 : 4
+            case .set: users.isEmpty ? 2 : 5
+            case .remove: 3
             }
         writer.write(kind)
         settings.encode(into: &writer)
+        guard !users.isEmpty else { return }
+        writer.writeCount(users.count)
+        for name in users { writer.writeLengthPrefixed(name) }
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        let (kind, settings) = (try reader.readUInt8(), try ApplicationSettings(from: &reader))
+        let kind = try reader.readUInt8()
+        var settings = try ApplicationSettings(from: &reader)
+        if kind == 4 || kind == 5 {
+            for _ in 0..<(try reader.readCount(limit: Limits.users)) {
+                settings.users.append(try reader.readUserName())
+            }
+            guard !settings.users.isEmpty else { throw .invalid("a move without users") }
+        }
         switch kind {
-        case 1: self = .add(settings)
-        case 2: self = .set(settings)
+        case 1, 4: self = .add(settings)
+        case 2, 5: self = .set(settings)
         case 3: self = .remove(settings.name)
         default: throw .unknownTag(kind)
         }

@@ -29,15 +29,6 @@ package struct EndApplication: Equatable, Sendable {
 }
 
 extension StateMachine {
-    mutating func apply(_ change: ApplicationChange) -> Outcome {
-        do {
-            try applications.apply(change, users: users.all)
-            return .ok
-        } catch {
-            return .reply(RESPValue(error))
-        }
-    }
-
     /// Returns the position of the next step; 0 after the last.
     mutating func apply(_ step: EndApplication) -> Outcome {
         let note = RevocationNote(reason: ArraySlice("application ended".utf8))

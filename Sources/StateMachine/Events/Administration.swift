@@ -62,11 +62,15 @@ extension StateMachine {
             if outcome == .ok { emit(.userAdded, user.name, "\(user.role.name) of \(application)") }
         case .user(.move(let name, let application)):
             if users != before.users { emit(.userMoved, name, application) }
-        case .applications(let change) where applications != before.applications:
+        case .applications(let change):
             switch change {
+            case _ where applications == before.applications: break
             case .add(let new): emit(.applicationAdded, ArraySlice(new.name.utf8), new.text)
             case .set(let new): emit(.applicationChanged, ArraySlice(new.name.utf8), new.text)
             case .remove(let name): emit(.applicationRemoved, ArraySlice(name.utf8))
+            }
+            for (old, new) in zip(before.users.all, users.all) where old != new {
+                emit(.userMoved, new.name, change.settings.name)
             }
         case .user(.remove(let name)):
             if outcome == .ok { emit(.userRemoved, name) }

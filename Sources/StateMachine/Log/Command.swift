@@ -120,7 +120,8 @@ extension Command {
         case .sessionKeys: .sessionKeys
         case .visit: .places
         case .forget: .histories
-        case .applications, .endApplication, .user(.addTo), .user(.move): .applications
+        case .applications(let change): change.level
+        case .endApplication, .user(.addTo), .user(.move): .applications
         case .report(let events) where events.contains { $0.kind == .backupTaken }: .backupRecords
         case .report(let events) where events.contains { $0.kind == .applicationEmptied }:
             .applications

@@ -16,7 +16,7 @@ package struct LoggedUsers {
         for command in EntryPayload.decode(entry).commands {
             switch command.withoutAuditWrapper {
             case .user(let change): _ = users.apply(change, applications)
-            case .applications(let change): _ = try? applications.apply(change, users: users.all)
+            case .applications(let change): _ = users.apply(change, to: &applications)
             default: break
             }
         }

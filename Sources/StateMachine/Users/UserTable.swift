@@ -117,6 +117,24 @@ struct UserTable: Equatable, Sendable {
         }
     }
 
+    /// Changes an application and moves its new users, or changes nothing.
+    mutating func apply(_ change: ApplicationChange, to applications: inout ApplicationTable)
+        -> Outcome
+    {
+        var (users, table) = (self, applications)
+        do throws(ErrorReply) {
+            let id = try table.apply(change, users: all)
+            for name in change.settings.users where try users.move(name, to: id) != .ok {
+                let shown = String(decoding: name, as: UTF8.self)
+                throw ErrorReply("ERR there is no user '\(shown)'; see 'holdfast users list'")
+            }
+        } catch {
+            return .reply(RESPValue(error))
+        }
+        (self, applications) = (users, table)
+        return .ok
+    }
+
     private static func check(_ role: UserRole, in application: ApplicationID) throws(ErrorReply) {
         guard role.spansCluster, application != .default else { return }
         throw ErrorReply(
