@@ -69,8 +69,8 @@ let product = """
         HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing \
         StateMachine Transport Crypto NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
     holdfast: Bytes ClusterConfig ClusterStatus Commands Fitness HoldfastAdmin HoldfastClient \
-        HoldfastWire LogStore NodeBasics RaftCore Routing Sealing Secrets StateMachine Transport \
-        ArgumentParser Logging UnixSignals
+        HoldfastWire Keyspace LogStore NodeBasics RaftCore Routing Sealing Secrets StateMachine \
+        Transport ArgumentParser Logging UnixSignals
     """
 
 /// What tests and scripts use, in Tests/Tools.

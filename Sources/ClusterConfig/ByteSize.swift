@@ -16,6 +16,12 @@ package struct ByteSize: Sendable, CustomStringConvertible {
         self.bytes = bytes
     }
 
+    /// As `init` reads it.
+    package var exactText: String {
+        let (unit, scale) = Self.units.first { bytes.isMultiple(of: $0.1) } ?? ("", 1)
+        return "\(bytes / scale)\(unit)"
+    }
+
     /// With one decimal place, rounded down.
     package var description: String {
         guard let (unit, scale) = Self.units.first(where: { bytes >= $0.1 }) else {

@@ -9,13 +9,15 @@ import Sealing
 extension ClusterConfiguration {
     /// Reads the file at `path`.
     package init(path: String) throws(ConfigurationError) {
-        let text: String
+        try self.init(yaml: Self.read(path), file: path)
+    }
+
+    package static func read(_ path: String) throws(ConfigurationError) -> String {
         do {
-            text = try FileText.read(path, bytesMax: Self.fileBytesMax)
+            return try FileText.read(path, bytesMax: fileBytesMax)
         } catch {
             throw ConfigurationError(file: path, problem: "cannot be read: \(error.reason)")
         }
-        try self.init(yaml: text, file: path)
     }
 
     /// Maximum file size. A cluster of 32 nodes takes less than 16 KiB. A wrong file, such as a

@@ -22,6 +22,10 @@ extension ClusterConfiguration {
             guard mirror.displayStyle != .optional else {
                 return mirror.children.first.map { text($0.value) } ?? "-"
             }
+            // Each process orders a set differently.
+            if mirror.displayStyle == .set {
+                return "\(mirror.children.map { text($0.value) }.sorted())"
+            }
             return value is KeySource ? "(set)" : "\(value)"
         }
         var shown = settings(for: name).mapValues { text($0.base) }

@@ -3,11 +3,11 @@
 // is not silently ignored. A key whose value is null counts as absent.
 
 /// The keys and values of a YAML mapping.
-struct YAMLMapping {
+package struct YAMLMapping {
     let file: String
     /// The path of this mapping, for messages: "timing", "nodes[2]"; empty for the whole file.
     let path: String
-    let line: Int?
+    package let line: Int?
     private let values: [String: YAMLNode]
     private let keys: [(name: String, line: Int?)]
     private var consumedKeys: Set<String> = []
@@ -40,8 +40,17 @@ struct YAMLMapping {
         self.keys = keys
     }
 
+    /// Reads a whole file.
+    package init(path: String) throws(ConfigurationError) {
+        try self.init(
+            YAMLNode(parsing: ClusterConfiguration.read(path), file: path),
+            file: path,
+            path: ""
+        )
+    }
+
     /// Returns an error that names `key` and the line of its value.
-    func error(_ key: String, _ problem: String) -> ConfigurationError {
+    package func error(_ key: String, _ problem: String) -> ConfigurationError {
         let line = values[key]?.line ?? keys.first { $0.name == key }?.line ?? line
         return ConfigurationError(file: file, line: line, problem: "'\(fullPath(key))' \(problem)")
     }
@@ -51,10 +60,12 @@ struct YAMLMapping {
     // MARK: Values
 
     /// Returns whether the key is there, with null as its value.
-    func isNull(_ key: String) -> Bool { values[key] == nil && keys.contains { $0.name == key } }
+    package func isNull(_ key: String) -> Bool {
+        values[key] == nil && keys.contains { $0.name == key }
+    }
 
     /// Reads a string; `nil` if the key is absent.
-    mutating func text(_ key: String) throws(ConfigurationError) -> String? {
+    package mutating func text(_ key: String) throws(ConfigurationError) -> String? {
         consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
         guard let text = node.text, !text.isEmpty else {
@@ -65,7 +76,7 @@ struct YAMLMapping {
 
     /// Reads a list of strings, the first of which must not be empty; `nil` if the key is absent.
     /// The error for any other value shows `example`.
-    mutating func texts(
+    package mutating func texts(
         _ key: String,
         example: String,
         canBeEmpty: Bool = false
@@ -86,14 +97,14 @@ struct YAMLMapping {
         return texts
     }
 
-    mutating func requiredText(_ key: String) throws(ConfigurationError) -> String {
+    package mutating func requiredText(_ key: String) throws(ConfigurationError) -> String {
         guard let text = try text(key) else { throw missing(key) }
         return text
     }
 
     /// Returns the error for a required key that is absent. If an unread key is similar, the error
     /// reports that as a misspelling.
-    func missing(_ key: String, _ problem: String = "is missing") -> ConfigurationError {
+    package func missing(_ key: String, _ problem: String = "is missing") -> ConfigurationError {
         if isNull(key) { return error(key, "needs a value") }
         let unread = keys.filter { !consumedKeys.contains($0.name) }
         guard let nearest = Spelling.nearest(to: key, among: unread.map(\.name)) else {
@@ -141,7 +152,7 @@ struct YAMLMapping {
     }
 
     /// Reads a whole number in `range`; `nil` if the key is absent.
-    mutating func number(
+    package mutating func number(
         _ key: String,
         in range: ClosedRange<Int>
     ) throws(ConfigurationError) -> Int? {
@@ -183,7 +194,7 @@ struct YAMLMapping {
 
     /// Reads a size such as `1048576`, `64KiB`, `1MiB` or `4GiB`, in bytes; `nil` if the key is
     /// absent.
-    mutating func size(
+    package mutating func size(
         _ key: String,
         in range: ClosedRange<Int>
     ) throws(ConfigurationError) -> Int? {
@@ -223,7 +234,7 @@ struct YAMLMapping {
     }
 
     /// Reads a nested mapping; `nil` if the key is absent.
-    mutating func mapping(_ key: String) throws(ConfigurationError) -> YAMLMapping? {
+    package mutating func mapping(_ key: String) throws(ConfigurationError) -> YAMLMapping? {
         consumedKeys.insert(key)
         guard let node = values[key] else { return nil }
         return try YAMLMapping(node, file: file, path: fullPath(key))
@@ -243,8 +254,44 @@ struct YAMLMapping {
         return items
     }
 
+    /// Reads a list of mappings, which may be absent or empty.
+    package mutating func list(_ key: String) throws(ConfigurationError) -> [YAMLMapping] {
+        consumedKeys.insert(key)
+        guard let node = values[key] else { return [] }
+        guard let items = node.items else { throw error(key, "must be a list") }
+        return items.isEmpty ? [] : try mappings(key)
+    }
+
+    /// Reads mappings whose names the file chooses.
+    package mutating func named(_ key: String) throws(ConfigurationError) -> [(
+        name: String, line: Int?, values: YAMLMapping
+    )] {
+        guard var all = try mapping(key) else { return [] }
+        return try all.keys.map { key throws(ConfigurationError) in
+            guard let values = try all.mapping(key.name) else {
+                throw all.error(key.name, "is empty: indent its settings below it, or write {}")
+            }
+            return (key.name, key.line, values)
+        }
+    }
+
+    /// Reads `true` or `false`; `nil` if the key is absent.
+    package mutating func flag(_ key: String) throws(ConfigurationError) -> Bool? {
+        switch try text(key)?.lowercased() {
+        case nil: nil
+        case "true", "yes", "on": true
+        case "false", "no", "off": false
+        default: throw error(key, "must be true or false")
+        }
+    }
+
+    /// Throws an error for the first key without a value, such as a template leaves.
+    package func requireValues() throws(ConfigurationError) {
+        if let key = keys.first(where: { values[$0.name] == nil }) { throw missing(key.name) }
+    }
+
     /// Throws an error for the first key that was not read.
-    func finish() throws(ConfigurationError) {
+    package func finish() throws(ConfigurationError) {
         for key in keys where !consumedKeys.contains(key.name) {
             if let known = Spelling.nearest(to: key.name, among: consumedKeys.sorted()) {
                 throw misspelled(key.name, for: known)

@@ -157,7 +157,15 @@ private final class YAMLParser {
             parser.error == YAML_READER_ERROR
             ? input.prefix(parser.problem_offset).count { $0 == UInt8(ascii: "\n") }
             : parser.problem_mark.line
-        throw error("is not YAML: \(problem)", line + 1)
+        let text = input.dropLast().split(
+            separator: UInt8(ascii: "\n"),
+            omittingEmptySubsequences: false
+        ).dropFirst(line).first
+        let hasTab = text?.first { $0 != UInt8(ascii: " ") } == UInt8(ascii: "\t")
+        throw error(
+            "is not YAML: \(problem)" + (hasTab ? "; indent with spaces, not tabs" : ""),
+            line + 1
+        )
     }
 
     func error(_ problem: String, _ line: Int) -> ConfigurationError {

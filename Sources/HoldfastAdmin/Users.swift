@@ -67,11 +67,18 @@ package struct Users: Sendable {
         of name: String,
         verifier: (_ salt: String?) -> String
     ) async throws(AdminFailure) -> Bool {
-        var salt: String?
-        if case .bulk(let bytes) = try await sendAtThirdLevel(["SALT", name]) {
-            salt = String(decoding: bytes, as: UTF8.self)
-        }
+        let salt = try await salt(of: name)
         return try await sendAtThirdLevel(["PASSWORD", name, "ADD", verifier(salt)]) != .null
+    }
+
+    /// Returns `nil` if the user has only generated passwords, or does not exist.
+    package func salt(of name: String) async throws(AdminFailure) -> String? {
+        guard case .bulk(let bytes) = try await sendAtThirdLevel(["SALT", name]) else { return nil }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    package func has(_ name: String, verifier: String) async throws(AdminFailure) -> Bool {
+        try await cluster.administer(["USERS", "MATCH", name, verifier], since: 5) == .integer(1)
     }
 
     /// Leaves a user with one password. Returns `false` if the user does not exist.

@@ -36,6 +36,14 @@ package struct PasswordVerifier: Hashable, Sendable {
         return PasswordVerifier(text: "scrypt$\(salt)$" + scryptDigest(password, salt))
     }
 
+    /// Returns the verifiers that a user with this salt may have for a password.
+    package static func candidates(for password: [UInt8], salt: String?) -> [PasswordVerifier] {
+        // The fast hash of a chosen password would help to guess it.
+        let fast =
+            password.count == 43 ? [PasswordVerifier(text: "sha256$" + sha256Digest(password))] : []
+        return fast + (salt == nil ? [] : [scrypt(password: password, salt: salt)])
+    }
+
     /// Whether `matches` takes too long to run on an event loop.
     package var isSlow: Bool { text.hasPrefix("scrypt$") }
 

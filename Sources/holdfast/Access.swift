@@ -14,8 +14,7 @@ extension KnownCluster {
         do {
             return try await administer(arguments, since: 4, timeout: timeout)
         } catch {
-            guard case .refused(let text) = error else { fail(.unavailable("\(error)")) }
-            CommandFailure(text).exit()
+            CommandFailure(from: error).exit()
         }
     }
 

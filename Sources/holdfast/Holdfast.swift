@@ -25,7 +25,8 @@ struct Holdfast: AsyncParsableCommand {
             """,
         version: Release.version,
         subcommands: [
-            Dev.self, Init.self, Status.self, Top.self, Bench.self, CanStop.self, Ready.self,
+            Dev.self, Init.self, Doctor.self, Apply.self, Status.self, Top.self, Bench.self,
+            CanStop.self, Ready.self,
             Leader.self, Nodes.self,
             Members.self, RebalanceCommand.self,
             Keys.self, Verify.self,
@@ -39,6 +40,9 @@ struct Holdfast: AsyncParsableCommand {
     static func main() async {
         do {
             var command = try parseAsRoot()
+            for option in type(of: command).overriddenOptions(in: CommandLine.arguments) {
+                reportError("warning: \(option) is given more than once; only the last counts")
+            }
             guard var waiting = command as? any AsyncParsableCommand else {
                 return try command.run()
             }
@@ -46,6 +50,22 @@ struct Holdfast: AsyncParsableCommand {
         } catch {
             (error as? CommandFailure)?.exit()
             exit(withError: error)
+        }
+    }
+}
+
+extension ParsableCommand {
+    /// Returns the repeated options that take one value. The parser drops the earlier values
+    /// silently, and describes its options only in the help.
+    static func overriddenOptions(in arguments: [String]) -> [String] {
+        let names = arguments.prefix { $0 != "--" }.filter { $0.hasPrefix("--") }.map {
+            String($0.prefix { $0 != "=" })
+        }
+        return Dictionary(grouping: names, by: \.self).filter { $1.count > 1 }.keys.sorted().filter
+        { name in
+            helpMessage(columns: 10_000).split(separator: "\n  --").contains {
+                $0.hasPrefix("\(name.dropFirst(2)) <") && !$0.contains("Can be repeated")
+            }
         }
     }
 }

@@ -13,6 +13,8 @@ package final class DevDirectory {
         var host: String?
         /// The first cluster port; 0 for any that is free.
         var port: Int?
+        /// Further lines of the configuration.
+        package var settings: [String] = []
 
         package init(nodeCount: Int?, host: String?, port: Int?) {
             (self.nodeCount, self.host, self.port) = (nodeCount, host, port)
@@ -83,14 +85,16 @@ package final class DevDirectory {
             port = candidates.first { !ports($0).contains(where: isInUse) } ?? candidates[0]
         }
         try requireFree(ports(port), advice: "pass --port N, or --port 0 for any free ports")
-        var settings = """
-            # For nodes that share a developer's machine, and stop together.
-            reactors: 1
-            timing: {handover: 300ms}
-            disk: {low: 32MiB, ballast: 0}
-            """
+        var lines = [
+            "# For nodes that share a developer's machine, and stop together.", "reactors: 1",
+            "timing: {handover: 300ms}", "disk: {low: 32MiB, ballast: 0}",
+        ]
         // With `transport`, a cluster without users would refuse clients on other machines.
-        if HostName.isLoopback(host) { settings += "\ntransport: {peers: tls}" }
+        if HostName.isLoopback(host) { lines.append("transport: {peers: tls}") }
+        lines.removeAll { line in
+            options.settings.contains { $0.hasPrefix(line.prefix { $0 != " " }) }
+        }
+        let settings = (lines + options.settings).joined(separator: "\n")
         let hosts = Array(repeating: host, count: count)
         return NewCluster(settings: settings, hosts: hosts, port: port, data: nil)
     }
@@ -104,6 +108,12 @@ package final class DevDirectory {
             configuration = try ClusterConfiguration(path: path)
         } catch {
             throw SetupError(.configuration("\(error)"))
+        }
+        let text = (try? ClusterConfiguration.read(path)) ?? ""
+        if let new = options.settings.first(where: { !text.contains("\n\($0)\n") }) {
+            throw SetupError(
+                .usage("\(path) was created without '\(new)': edit it, or name another directory")
+            )
         }
         let nodes = configuration.nodes
         let choices = [
@@ -162,7 +172,10 @@ package final class DevDirectory {
                 .disk("no directory can be created in \(parent): \(reason). Pass --data DIR")
             )
         }
-        return String(decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
+        return String(
+            decoding: template.dropLast().map(UInt8.init(truncatingIfNeeded:)),
+            as: UTF8.self
+        )
     }
 
     private static func lock(_ path: String) throws(SetupError) {

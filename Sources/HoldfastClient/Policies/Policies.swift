@@ -1,6 +1,6 @@
 // Manages policies: rules for sessions that the cluster stores and enforces.
 
-import HoldfastWire
+package import HoldfastWire
 
 /// The policy operations; see ``HoldfastClient/policies``.
 ///
@@ -208,6 +208,11 @@ public struct ListedPolicy: Hashable, Sendable {
 }
 
 extension Policy {
+    /// The subcommand of HOLDFAST that sets it.
+    package func subcommand() throws(HoldfastError) -> [String] {
+        try arguments().list.dropFirst().map { String(decoding: $0, as: UTF8.self) }
+    }
+
     func arguments() throws(HoldfastError) -> Arguments {
         var arguments = Arguments("HOLDFAST", "POLICY", "SET", name)
         try arguments.addSeconds("IDLE", idle, minimum: 1)
@@ -230,7 +235,7 @@ extension Policy {
 }
 
 extension ListedPolicy {
-    init(_ reply: RESPValue) throws(HoldfastError) {
+    package init(_ reply: RESPValue) throws(HoldfastError) {
         let map = try ReplyMap(reply, "HOLDFAST POLICY LIST")
         var policy = Policy(name: try map.text("name"))
         policy.idle = try map.optionalSeconds("idle")

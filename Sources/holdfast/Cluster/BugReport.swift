@@ -53,9 +53,10 @@ struct ReportCommand: AsyncParsableCommand {
             "verdict": .text(ClusterVerdict(status).text),
             "status": status.withoutClientAddresses.json, "nodes": .object(nodes),
         ]
-        guard path != "-" else { return printOutput(report.encoded) }
+        let text = Self.withoutOutput(report).encoded
+        guard path != "-" else { return printOutput(text) }
         do {
-            try DurableFile.replace(path, with: Array((report.encoded + "\n").utf8))
+            try DurableFile.replace(path, with: Array((text + "\n").utf8))
         } catch {
             throw CommandFailure(.disk("\(error)"))
         }
@@ -95,6 +96,16 @@ struct ReportCommand: AsyncParsableCommand {
             "settings": object(fields["settings"] ?? .null), "warnings": .list(warnings),
             "metrics": .list(samples.map { .text(String(decoding: $0, as: UTF8.self)) }),
         ]
+    }
+
+    /// A keys command may also have failed for this process, or for a node of an earlier release.
+    private static func withoutOutput(_ json: JSON) -> JSON {
+        switch json {
+        case .text(let text): .text(KeySourceError.withoutOutput(text))
+        case .list(let items): .list(items.map(withoutOutput))
+        case .object(let members): .object(members.map { ($0, withoutOutput($1)) })
+        case .null, .flag, .integer: json
+        }
     }
 
     /// RESP2 sends a map as an array, so only the caller knows which values are maps too.

@@ -27,14 +27,17 @@ struct CanStop: AsyncParsableCommand {
     @Argument(help: "The node's name or id; also name:NAME or id:ID.")
     var node: String?
 
-    @Option(help: "Check all nodes of this zone of the configuration, instead of one node.")
-    var zone: String?
+    @Option(
+        name: .customLong("zone"),
+        help: "Check all nodes of this zone of the configuration instead. Can be repeated."
+    )
+    var zones: [String] = []
 
     func validate() throws {
-        guard (node == nil) != (zone == nil) else {
+        guard (node == nil) != zones.isEmpty else {
             throw ValidationError("name a node, or pass --zone")
         }
-        guard zone == nil || cluster.nodes.isEmpty else {
+        guard zones.isEmpty || cluster.nodes.isEmpty else {
             throw ValidationError("--zone needs --config and cannot be combined with --node")
         }
     }
@@ -64,7 +67,7 @@ struct CanStop: AsyncParsableCommand {
         )
         if json {
             let verdict: JSON = ["canStop": .flag(obstacles.isEmpty), "reasons": .texts(obstacles)]
-            printOutput(json: [zone == nil ? "node" : "zone": .text(name)] + verdict)
+            printOutput(json: [zones.isEmpty ? "node" : "zone": .text(name)] + verdict)
         } else if obstacles.isEmpty {
             printOutput("\(name) can be stopped")
         }
@@ -78,11 +81,12 @@ struct CanStop: AsyncParsableCommand {
     private func targets(in view: MembershipView, _ configured: [NodeID]) -> (
         name: String, ids: Set<NodeID>
     ) {
-        if let zone {
-            let ids = Set(view.nodes.filter { $0.zone == zone }.map(\.id))
-            guard !ids.isEmpty else {
+        if !zones.isEmpty {
+            for zone in zones where !view.nodes.map(\.zone).contains(zone) {
                 fail(.usage("the configuration has no node in zone '\(zone)'"))
             }
+            let zone = zones.joined(separator: ", ")
+            let ids = Set(view.nodes.filter { $0.zone.map(zones.contains) == true }.map(\.id))
             // A member that the configuration lacks may be in this zone.
             let unknown = view.nodes.filter { !configured.contains($0.id) }
             for node in unknown {

@@ -57,6 +57,18 @@ struct Dev: AsyncParsableCommand {
     )
     var host: String?
 
+    @Option(
+        help: "A file for 'holdfast apply', applied when the cluster is ready.",
+        completion: .file()
+    )
+    var apply: String?
+
+    @Option(
+        name: .customLong("set"),
+        help: "A line of the configuration, such as 'groups: 2'. Can be repeated."
+    )
+    var settings: [String] = []
+
     @Flag(help: "Print one JSON object instead of text, when the cluster is ready.")
     var json = false
 
@@ -78,6 +90,7 @@ struct Dev: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let file = apply.map(SettingsFile.load)
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
         let received = ReceivedSignals()
         let handler = Task {
@@ -86,9 +99,11 @@ struct Dev: AsyncParsableCommand {
         defer { handler.cancel() }
         let code: CInt
         do {
-            let options = DevDirectory.Options(nodeCount: nodes, host: host, port: port)
+            var options = DevDirectory.Options(nodeCount: nodes, host: host, port: port)
+            options.settings = settings
             let directory = try DevDirectory(data.map(absolutePath), options)
             var run = DevRun(self, directory, received)
+            run.file = file
             code = try await run.untilStopped()
         } catch {
             fail(error.reason)
@@ -110,6 +125,7 @@ private struct DevRun {
     private static let readyTimeout = Duration.seconds(120)
     private static let restartDelay = Duration.seconds(5)
 
+    var file: SettingsFile?
     private let options: Dev
     private let directory: DevDirectory
     private let nodes: DevNodes
@@ -139,6 +155,13 @@ private struct DevRun {
     private mutating func run() async throws(SetupError) -> CInt {
         for node in directory.configuration.nodes { try nodes.start(node) }
         if let code = await waitUntilReady() { return code }
+        do {
+            _ = try await file?.apply(to: KnownCluster(directory.configuration)) {
+                reportError($0.text)
+            }
+        } catch {
+            return error.report()
+        }
         let addresses = DevAddresses(directory, pids: nodes.pids)
         if !HostName.isLoopback(directory.configuration.nodes[0].host) {
             reportError("warning: everyone who reaches the ports can read and end all sessions")

@@ -38,8 +38,8 @@ struct Init: ParsableCommand {
     @Option(help: "The data directory on each machine.", completion: .directory)
     var data = NewCluster.defaultData
 
-    @Option(help: "The names of the nodes, separated by commas (default: n1,n2,...).")
-    var names: String?
+    @Option(help: "The nodes' names, separated by commas (default: n1,n2,...). Can be repeated.")
+    var names: [String] = []
 
     @Option(
         help: """
@@ -53,9 +53,9 @@ struct Init: ParsableCommand {
     var replicas: Int?
 
     @Option(
-        help: "With --replicas: the zone of each host, separated by commas, such as a,b,c,a,b,c."
+        help: "With --replicas: the zone of each host, such as a,b,c,a,b,c. Can be repeated."
     )
-    var zones: String?
+    var zones: [String] = []
 
     @Option(
         help: "The number of groups (default: 12; with --replicas and over six nodes, 4 for each)."
@@ -72,7 +72,7 @@ struct Init: ParsableCommand {
         guard directory != "", data != "" else {
             throw ValidationError("\(data == "" ? "--data" : "--directory") is empty")
         }
-        guard zones.map(Self.items) != [] else { throw ValidationError("--zones is empty") }
+        guard !zones.map(Self.items).contains([]) else { throw ValidationError("--zones is empty") }
     }
 
     func run() {
@@ -83,11 +83,11 @@ struct Init: ParsableCommand {
         do {
             cluster = try NewCluster(
                 hosts: hosts.flatMap(Self.items),
-                names: names.map(Self.items) ?? [],
+                names: names.flatMap(Self.items),
                 listen: listen,
                 data: absolutePath(data),
                 replicas: replicas,
-                zones: zones.map(Self.items) ?? [],
+                zones: zones.flatMap(Self.items),
                 groups: groups,
                 memory: maxMemory
             ).write(to: directory)
@@ -177,6 +177,10 @@ private struct NextSteps {
                 "Connect from any machine that has ca.pem:",
                 "redis-cli --tls --cacert ca.pem -h \(first.host) -p \(first.standalonePort) "
                     + "--user web --askpass SESSION CREATE alice",
+            ],
+            [
+                "See what production still needs, and again once your application runs:",
+                "\(tool) doctor\(option)",
             ],
         ]
         var lines = ["Wrote \(config) and \(keys)."]

@@ -45,10 +45,12 @@ struct RestoreCommand: ParsableCommand {
     var data: String?
 
     @Option(
-        help:
-            "A file of sessions ended since the backup, one per line: HANDLE or 'HANDLE rotated'."
+        help: """
+            A file of sessions ended since the backup, one per line: HANDLE or 'HANDLE rotated'. \
+            Can be repeated, the oldest first: the files and their lines count as one list.
+            """
     )
-    var revoked: String?
+    var revoked: [String] = []
 
     @Option(
         help: """
@@ -74,7 +76,7 @@ struct RestoreCommand: ParsableCommand {
     var json = false
 
     func validate() throws {
-        guard revoked == nil || !endAll else {
+        guard revoked.isEmpty || !endAll else {
             throw ValidationError("--revoked and --end-all cannot be combined")
         }
     }
@@ -114,7 +116,7 @@ struct RestoreCommand: ParsableCommand {
             fail(reason)
         }
         bar.clear()
-        if revoked != nil, summary.ended == 0 {
+        if !revoked.isEmpty, summary.ended == 0 {
             reportError("no session in the list is live in the backup: is it the right list?")
         }
         var completeUntil: CreationTime?
@@ -149,16 +151,20 @@ struct RestoreCommand: ParsableCommand {
 
     private func ending() -> Restore.Ending {
         if endAll { return .all }
-        guard let revoked else { return .none }
-        do throws(FileText.ReadError) {
-            let text = try FileText.read(revoked, bytesMax: Self.revokedBytesMax)
-            do throws(EndedSessions.Problem) {
-                return .listed(try EndedSessions(text))
+        guard !revoked.isEmpty else { return .none }
+        var text = ""
+        for path in revoked {
+            if !text.isEmpty, text.utf8.last != UInt8(ascii: "\n") { text += "\n" }
+            do {
+                text += try FileText.read(path, bytesMax: Self.revokedBytesMax)
             } catch {
-                fail(.usage("\(revoked): \(error)"))
+                fail(.usage("\(path) cannot be read: \(error.reason)"))
             }
+        }
+        do {
+            return .listed(try EndedSessions(text))
         } catch {
-            fail(.usage("\(revoked) cannot be read: \(error.reason)"))
+            fail(.usage("\(revoked.joined(separator: " + ")): \(error)"))
         }
     }
 

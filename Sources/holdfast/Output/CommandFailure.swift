@@ -1,6 +1,7 @@
 // Ends a command with a message and one of the exit codes that `holdfast --help` lists.
 
 import Glibc
+import HoldfastAdmin
 import NodeBasics
 
 struct CommandFailure: Error {
@@ -15,10 +16,21 @@ struct CommandFailure: Error {
 
     init(_ reason: FatalReason) { (message, code) = (reason.message, reason.exitCode) }
 
+    init(from failure: AdminFailure) {
+        if case .refused(let text) = failure {
+            self.init(text)
+        } else {
+            self.init(FatalReason.unavailable("\(failure)"))
+        }
+    }
+
     init(unfinished message: String) { (self.message, code) = (message, 75) }
 
-    func exit() -> Never {
+    /// Prints the message, and returns the exit code.
+    func report() -> Int32 {
         if !message.isEmpty { reportError(message) }
-        Glibc.exit(code)
+        return code
     }
+
+    func exit() -> Never { Glibc.exit(report()) }
 }

@@ -30,10 +30,13 @@ struct AppSettings: ParsableArguments {
     @Option(
         help: """
             Its databases from 1 to 15, such as 1,2, with the keys that they have. Its clients \
-            start in the first.
+            start in the first. Can be repeated.
             """
     )
-    var databases: String?
+    var databases: [String] = []
+
+    @Option(help: "A user that moves to it in the same step as the databases. Can be repeated.")
+    var moveUser: [String] = []
 
     @Option(help: "The most memory that it may use on a node, such as 512MiB; 0 for no limit.")
     var maxMemory: String?
@@ -48,7 +51,8 @@ struct AppSettings: ParsableArguments {
         async throws
     {
         var arguments = ["APPS", verb, name]
-        if let databases { arguments += ["DATABASES", databases] }
+        if !databases.isEmpty { arguments += ["DATABASES", databases.joined(separator: ",")] }
+        arguments += moveUser.flatMap { ["USER", $0] }
         if let size = maxMemory.flatMap(ByteSize.init) {
             arguments += ["MAXMEMORY", "\(size.bytes)"]
         }
@@ -84,8 +88,9 @@ struct AppsSet: AsyncParsableCommand {
     var force = false
 
     func validate() throws {
-        guard settings.databases == nil, settings.maxMemory == nil else { return }
-        throw ValidationError("give --databases or --max-memory")
+        guard settings.databases.isEmpty, settings.moveUser.isEmpty, settings.maxMemory == nil
+        else { return }
+        throw ValidationError("give --databases, --move-user or --max-memory")
     }
 
     func run() async throws { try await settings.send("SET", options, isForced: force) }
@@ -145,7 +150,7 @@ struct AppsEmpty: AsyncParsableCommand {
     }
 
     private func find(in cluster: KnownCluster) async throws -> ListedApp {
-        if let app = await cluster.listing().apps.first(where: { $0.name == name }) { return app }
+        if let app = await cluster.listing()[name] { return app }
         throw CommandFailure("no application '\(name)'; see 'holdfast apps list'")
     }
 }
@@ -171,18 +176,20 @@ extension UserOptions {
     /// Changes an application, and waits until the nodes know the change.
     @discardableResult
     fileprivate func change(_ name: String, _ arguments: [String], isForced: Bool = false)
-        async throws -> Listing
+        async throws -> AppListing
     {
         let notice = startWaitingNotice()
         defer { notice.cancel() }
         let known = await cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
-        let old = await known.listing().databases(of: name)
+        let before = await known.listing()[name]
+        let old = before?.databases ?? []
         await known.require(arguments + (isForced ? ["FORCE"] : []), timeout: .seconds(30))
-        await wait(watch, for: known, changing: "applications")
+        await watch.finish(known, changing: "applications")
         // The cluster looked for keys while the application could still write.
         let settled = await known.listing()
-        let new = settled.databases(of: name)
+        let new = settled[name]?.databases ?? []
+        settled[name].map(AppSetting.init)?.reportChanges(from: before.map(AppSetting.init))
         await known.warnOfRules(in: Set(old).symmetricDifference(new))
         let returned = settled.databasesWithKeys.filter { old.contains($0) && !new.contains($0) }
         guard !isForced, let database = returned.first else { return settled }
@@ -197,20 +204,20 @@ extension KnownCluster {
     /// Whether any but `default`, which is the first, is known to have a database.
     var hasApplicationWithDatabase: Bool {
         get async {
-            let listing = (try? await administer(["APPS", "LIST"])).flatMap(Listing.init)
+            let listing = (try? await administer(["APPS", "LIST"])).flatMap(AppListing.init)
             return listing?.apps.dropFirst().contains { !$0.databases.isEmpty } == true
         }
     }
 
-    fileprivate func listing() async -> Listing {
-        guard let listing = Listing(await require(["APPS", "LIST"]))
+    func listing() async -> AppListing {
+        guard let listing = AppListing(await require(["APPS", "LIST"]))
         else { fail(.unavailable("the reply is no list of applications: is it holdfastd?")) }
         return listing
     }
 }
 
 /// The reply to HOLDFAST APPS LIST.
-private struct Listing {
+struct AppListing {
     let apps: [ListedApp]
     let databasesWithKeys: [Int64]
 
@@ -224,17 +231,17 @@ private struct Listing {
             .map(Int64.init(clamping:))
     }
 
-    func databases(of name: String) -> [Int64] { apps.first { $0.name == name }?.databases ?? [] }
+    subscript(name: String) -> ListedApp? { apps.first { $0.name == name } }
 }
 
-private struct ListedApp {
+struct ListedApp {
     let fields: ReplyFields
 
     var name: String { fields.text("name") ?? "?" }
     var sessions: Int { number("sessions") }
     var keys: Int { number("keys") }
 
-    private func number(_ name: String) -> Int { Int(clamping: fields.number(name) ?? 0) }
+    func number(_ name: String) -> Int { Int(clamping: fields.number(name) ?? 0) }
 
     var databases: [Int64] {
         guard case .array(let items)? = fields["databases"] else { return [] }

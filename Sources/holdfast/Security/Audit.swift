@@ -251,7 +251,10 @@ private func hostName() -> String {
     var name = [CChar](repeating: 0, count: 256)
     // A truncated name is not NUL-terminated.
     guard gethostname(&name, name.count - 1) == 0 else { return "" }
-    return String(decoding: name.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+    return String(
+        decoding: name.prefix { $0 != 0 }.map(UInt8.init(truncatingIfNeeded:)),
+        as: UTF8.self
+    )
 }
 
 extension AuditEvent {

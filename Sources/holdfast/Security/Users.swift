@@ -65,18 +65,7 @@ struct UserOptions: ParsableArguments {
         }
         // Before the wait: an interruption must not lose a new password.
         show()
-        await wait(watch, for: known, changing: "users")
-    }
-
-    /// Waits until the nodes know a change, and names those that may not.
-    func wait(_ watch: UserChangeWatch, for known: KnownCluster, changing table: String) async {
-        var watch = watch
-        await watch.wait(for: known)
-        guard !watch.unconfirmed.isEmpty else { return }
-        reportError(
-            "the change is stored, but these nodes may use the previous \(table) until they "
-                + "catch up: " + watch.unconfirmed.joined(separator: "; ")
-        )
+        await watch.finish(known, changing: "users")
     }
 
     /// Changes a user, which must exist.
@@ -97,6 +86,8 @@ struct UserOptions: ParsableArguments {
 
 /// A password from a file, or a generated one.
 struct PasswordOptions: ParsableArguments {
+    static let bytesMin = 12
+
     @Option(
         help: "A file with the new password. Default: a generated one, which is printed once.",
         completion: .file()
@@ -106,22 +97,24 @@ struct PasswordOptions: ParsableArguments {
     @Flag(help: "Print only the generated password, as --password-file reads it.")
     var quiet = false
 
-    /// Returns the password, which is `nil` if it came from the file, and a function that returns
-    /// its verifier. That needs no salt unless it is to share one.
-    func resolve() -> (password: String?, verifier: (_ salt: String?) -> String) {
+    /// Returns the password, and a function that returns its verifier. That needs no salt unless it
+    /// is to share one.
+    func resolve() -> (password: String, verifier: (_ salt: String?) -> String) {
         guard let newPasswordFile else {
             let new = PasswordVerifier.generate()
             return (new.password, { _ in new.verifier.text })
         }
         let password = readPassword(newPasswordFile)
-        guard password.utf8.count >= 12 else {
-            fail(.usage("the password is shorter than 12 bytes"))
+        guard password.utf8.count >= Self.bytesMin else {
+            fail(.usage("the password is shorter than \(Self.bytesMin) bytes"))
         }
-        return (nil, { PasswordVerifier.scrypt(password: Array(password.utf8), salt: $0).text })
+        return (
+            password, { PasswordVerifier.scrypt(password: Array(password.utf8), salt: $0).text }
+        )
     }
 
-    func show(_ name: String, _ password: String?, json: Bool, isSecond: Bool = false) {
-        guard let password else {
+    func show(_ name: String, _ password: String, json: Bool, isSecond: Bool = false) {
+        guard newPasswordFile == nil else {
             guard json || !quiet else { return }
             return printOutput(["name": .text(name)], if: json, else: "\(name): done")
         }
@@ -185,7 +178,7 @@ struct UsersAdd: AsyncParsableCommand {
 struct UsersPassword: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "password",
-        abstract: "Sets a new password for a user, and closes the user's connections.",
+        abstract: "Sets a user's password, and closes the connections that used another.",
         discussion: """
             To change a password without an outage, add the new one with --retain-current, give it \
             to all clients, and then run this with --discard-old. Without these flags the new \
@@ -223,9 +216,27 @@ struct UsersPassword: AsyncParsableCommand {
         switch step {
         case nil:
             let secret = password.resolve()
-            try await options.change(name, ["VERIFIER", secret.verifier(nil)]) {
-                password.show(name, secret.password, json: options.json)
-            }
+            try await options.apply(
+                { users throws(AdminFailure) in
+                    // A new verifier would close the connections, also for the same password.
+                    var stored: String?
+                    do throws(AdminFailure) {
+                        if password.newPasswordFile != nil {
+                            stored = try await users.verifier(of: name, for: secret.password)
+                        }
+                    } catch {
+                        guard case .refused(let text) = error, text.hasPrefix("OLDLEVEL") else {
+                            throw error
+                        }
+                    }
+                    return try await users.change(
+                        name,
+                        ["VERIFIER", stored ?? secret.verifier(nil)]
+                    )
+                },
+                orReport: UserOptions.unknown(name),
+                show: { password.show(name, secret.password, json: options.json) }
+            )
         case .retainCurrent?:
             let secret = password.resolve()
             try await options.apply(
@@ -382,7 +393,32 @@ struct UsersList: AsyncParsableCommand {
     }
 }
 
+extension Users {
+    /// Returns the stored verifier of a password; `nil` if the user does not have that password.
+    func verifier(of name: String, for password: String) async throws(AdminFailure) -> String? {
+        let candidates = PasswordVerifier.candidates(
+            for: Array(password.utf8),
+            salt: try await salt(of: name)
+        )
+        for text in candidates.map(\.text) where try await has(name, verifier: text) { return text }
+        return nil
+    }
+}
+
 extension UserRole: ExpressibleByArgument {
     package init?(argument: String) { self.init(name: argument.lowercased()) }
     package static var allValueStrings: [String] { allCases.map(\.name) }
+}
+
+extension UserChangeWatch {
+    /// Waits until the nodes know a change, and names those that may not.
+    func finish(_ known: KnownCluster, changing table: String) async {
+        var watch = self
+        await watch.wait(for: known)
+        guard !watch.unconfirmed.isEmpty else { return }
+        reportError(
+            "the change is stored, but these nodes may use the previous \(table) until they "
+                + "catch up: " + watch.unconfirmed.joined(separator: "; ")
+        )
+    }
 }

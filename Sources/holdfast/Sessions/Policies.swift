@@ -1,9 +1,9 @@
 // Implements `holdfast policy`: rules for sessions in the whole cluster.
 
-public import ArgumentParser
+import ArgumentParser
 import Bytes
 import Commands
-public import HoldfastClient
+import HoldfastClient
 
 struct PolicyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -24,8 +24,8 @@ struct PolicySet: AsyncParsableCommand {
         abstract: "Sets a policy, replacing one with the same name.",
         discussion: """
             A policy is set as a whole: options that are not given set no limit. Times are in \
-            seconds. --preset starts with the limits of NIST SP 800-63B, of OWASP or for phones, \
-            which the other options change.
+            seconds, or such as 30m, 12h or 90d. --preset starts with the limits of NIST SP \
+            800-63B, of OWASP or for phones, which the other options change.
             """
     )
 
@@ -34,83 +34,19 @@ struct PolicySet: AsyncParsableCommand {
     @Argument(help: "The policy's name.")
     var name: String
 
-    @Option(help: "\(Policy.Preset.allCases.map(\.rawValue).joined(separator: ", ")), mobile.")
-    var preset: PresetArgument?
-
-    @Option(help: "Maximum idle timeout; 0 for no limit.")
-    var idle: Int?
-
-    @Option(
-        help: """
-            Log the use of a session only this often; it can outlive --idle by as long. Acts as at \
-            most a quarter of --idle, and at least a sixteenth or a minute.
-            """
-    )
-    var touch: Int?
-
-    @Option(help: "Maximum absolute timeout, counted from the login.")
-    var ttl: Int?
-
-    @Option(help: "Maximum live sessions per subject; a further login ends the oldest.")
-    var maxEvict: Int?
-
-    @Option(help: "Maximum live sessions per subject; further logins are refused.")
-    var maxReject: Int?
-
-    @Flag(help: "The maximum counts and ends only this policy's sessions, not all of the subject.")
-    var countOwn = false
-
-    @Option(help: "Age at which a session's id should be rotated.")
-    var rotate: Int?
-
-    @Option(help: "Lifetime of an id that comes with a refresh token. Logins then need one.")
-    var refresh: Int?
-
-    @Option(help: "Maximum time for which a rotated id remains valid; above 600 acts as 600.")
-    var grace: Int?
-
-    @Option(
-        help:
-            "Action if a rotated id is used after that time, or an old refresh token: report, end."
-    )
-    var reuse: Policy.ReuseRule?
-
-    @Option(help: "Minimum time to remember a revoked session or a rotated id.")
-    var remember: Int?
-
-    @Option(help: "Network address: off, exact, or the bits that must match, such as 24/56.")
-    var ip: Policy.AddressRule?
-
-    @Option(help: "User agent: off, family (ignores numbers), exact.")
-    var agent: Policy.AgentRule?
-
-    @Option(help: "Interval at which the device must prove that it has its key.")
-    var proof: Int?
-
-    @Option(help: "Action if one of these does not match: refuse, step-up, warn.")
-    var mismatch: Policy.MismatchRule?
-
-    @Flag(help: "Report sessions that move, or are used from two places in turn. Ends none.")
-    var places = false
-
-    func validate() throws {
-        guard maxEvict == nil || maxReject == nil else {
-            throw ValidationError("--max-evict and --max-reject cannot be combined")
-        }
-        guard !countOwn || (maxEvict ?? maxReject) != nil else {
-            throw ValidationError("--count-own needs --max-evict or --max-reject")
-        }
-    }
+    @OptionGroup var limits: PolicyOptions
 
     func run() async throws {
-        let policy = policy
+        let policy = limits.policy(named: name)
         try await options.run { client in
+            let before = try await client.policies.list().first { $0.policy.name == name }
             do throws(HoldfastError) {
                 try await client.policies.set(policy)
             } catch {
                 // A node of an earlier release reports only a syntax error.
                 for (option, isSet, level) in [
-                    ("count-own", countOwn, 4), ("places", places, 4), ("touch", touch != nil, 5),
+                    ("count-own", limits.countOwn, 4), ("places", limits.places, 4),
+                    ("touch", limits.touch != nil, 5),
                 ]
                 where isSet && error.refusal == .error {
                     reportError("note: --\(option) needs cluster level \(level)")
@@ -118,33 +54,13 @@ struct PolicySet: AsyncParsableCommand {
                 throw error
             }
             options.show(policy.report)
+            PolicySetting(policy: policy).reportChanges(from: before.map(PolicySetting.init))
         }
-        if touch != nil, let limit = preset?.policy(name).longestIdleTimeout,
+        if limits.touch != nil, let limit = limits.preset?.policy(name).longestIdleTimeout,
             policy.longestIdleTimeout ?? limit > limit
         {
             reportError("warning: with --touch, idle sessions outlive the preset; lower --idle")
         }
-    }
-
-    private var policy: Policy {
-        var policy = preset?.policy(name) ?? Policy(name: name)
-        // As for a session, 0 means no idle timeout.
-        if let idle { policy.idle = idle == 0 ? nil : .seconds(idle) }
-        policy.lifetime = ttl.map { .seconds($0) } ?? policy.lifetime
-        policy.cap = maxEvict.map { .evict(above: $0) } ?? maxReject.map { .reject(above: $0) }
-        policy.countsOwnSessions = countOwn
-        policy.rotateAfter = rotate.map { .seconds($0) } ?? policy.rotateAfter
-        policy.tokenLifetime = refresh.map { .seconds($0) } ?? policy.tokenLifetime
-        policy.grace = grace.map { .seconds($0) }
-        policy.reuse = reuse ?? policy.reuse
-        policy.remember = remember.map { .seconds($0) }
-        policy.address = ip ?? .off
-        policy.agent = agent ?? .off
-        policy.proofEvery = proof.map { .seconds($0) }
-        policy.mismatch = mismatch ?? .refuse
-        policy.tracksPlaces = places
-        policy.touchEvery = touch.map { .seconds($0) }
-        return policy
     }
 }
 
@@ -216,26 +132,6 @@ struct PolicyEnd: AsyncParsableCommand {
 }
 
 // MARK: Output
-
-/// `Policy.Preset` is public, and so gets no case for `mobile`.
-struct PresetArgument: ExpressibleByArgument {
-    let policy: @Sendable (String) -> Policy
-
-    init?(argument: String) {
-        if let preset = Policy.Preset(rawValue: argument) {
-            policy = { Policy(name: $0, preset: preset) }
-        } else if argument == "mobile" {
-            policy = { .mobile(name: $0) }
-        } else {
-            return nil
-        }
-    }
-}
-
-extension Policy.ReuseRule: ExpressibleByArgument {}
-extension Policy.AgentRule: ExpressibleByArgument {}
-extension Policy.MismatchRule: ExpressibleByArgument {}
-extension Policy.AddressRule: ExpressibleByArgument {}
 
 extension ListedPolicy {
     fileprivate var report: Report {

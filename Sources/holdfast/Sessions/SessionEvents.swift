@@ -66,6 +66,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         // Below this size the output has no header: it is new, or was emptied, as by logrotate.
         var outputBytesMin = Int.max
         var marks = CompletenessMarks()
+        var nextReport = ContinuousClock.now
         // With `--once`: the position after the newest event of each group, and its time.
         var end: (cursor: String, time: CreationTime)?
         // A temporary file may have had no name from the start.
@@ -107,10 +108,30 @@ struct SessionEventsCommand: AsyncParsableCommand {
             }
             if page.cursor != position { try save(page.cursor, handleCount) }
             position = page.cursor
+            if handles, cursor != nil, mark != nil, nextReport <= .now {
+                nextReport = await .now + reportCurrentList(to: client)
+            }
             // The server does not push events, so this polls it.
             if page.events.isEmpty, !once { try await Task.sleep(for: .milliseconds(500)) }
             return !isLast
         }
+    }
+
+    /// Returns the time until the next report. A failure must not stop the list; its alert shows it.
+    private func reportCurrentList(to client: HoldfastClient) async -> Duration {
+        let words = ["HOLDFAST", "BACKUP", "LISTED"].map { Array($0.utf8) }
+        do {
+            _ = try await client.command(
+                words,
+                slot: nil,
+                effect: .idempotent,
+                deadline: .seconds(1)
+            )
+        } catch {
+            // An earlier release counts the command as an error.
+            if error.code == .refused { return .seconds(300) }
+        }
+        return .seconds(4)
     }
 
     /// A list of handles covers all applications: a restore would undo the logouts that it lacks.

@@ -26,6 +26,18 @@ struct SessionKeyPreset: ExpressibleByArgument {
 }
 
 extension SessionKeyPreset {
+    /// Returns the middleware whose session a key seems to be, and the prefix for its rule.
+    static func recognize(_ key: ArraySlice<UInt8>) -> (preset: String, prefix: String)? {
+        // Django puts a site's KEY_PREFIX before the first colon.
+        let site = key.prefix { $0 != UInt8(ascii: ":") }
+        for (name, preset) in all {
+            let start = preset.prefix.utf8.first == UInt8(ascii: ":") ? site : []
+            guard key.dropFirst(start.count).starts(with: preset.prefix.utf8) else { continue }
+            return (name, String(decoding: start, as: UTF8.self) + preset.prefix)
+        }
+        return nil
+    }
+
     init?(argument: String) {
         guard let found = Self.all.first(where: { $0.key == argument.lowercased() }) else {
             return nil

@@ -71,6 +71,7 @@ struct SessionKeysAdd: AsyncParsableCommand {
         if let remember { arguments += ["REMEMBER", "\(remember.count)"] }
         if let suffix = exceptSuffix ?? rule.preset?.lockSuffix { arguments += ["EXCEPT", suffix] }
         let cluster = await options.cluster.connect()
+        let before = await cluster.rules().first(where: rule.matches)
         await cluster.sessionKeys(arguments)
         guard let stored = await cluster.rules().first(where: rule.matches),
             stored.isComplete
@@ -79,6 +80,7 @@ struct SessionKeysAdd: AsyncParsableCommand {
                 "another command has changed the rule meanwhile; run this one again"
             )
         }
+        RuleSetting(stored).reportChanges(from: before.map(RuleSetting.init))
         if rule.database == 0, !options.json, await cluster.hasApplicationWithDatabase {
             reportError(
                 "note: this rule is for the application 'default'. For another, give --database "
@@ -145,6 +147,8 @@ struct SessionKeysRemove: AsyncParsableCommand {
 struct Seconds: ExpressibleByArgument {
     let count: Int
 
+    var duration: Duration { .seconds(count) }
+
     init?(argument: String) {
         let units: [Character: Int] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
         let unit = argument.lowercased().last.flatMap { units[$0] }
@@ -187,7 +191,7 @@ extension KnownCluster {
         await require(["SESSION-KEYS"] + arguments)
     }
 
-    fileprivate func rules() async -> [ReplyFields] {
+    func rules() async -> [ReplyFields] {
         guard case .array(let rules) = await sessionKeys(["LIST"]) else {
             fail(.unavailable("the reply is no list of rules: is it holdfastd?"))
         }
@@ -196,14 +200,14 @@ extension KnownCluster {
 }
 
 extension ReplyFields {
-    fileprivate var isComplete: Bool { number("groups") == number("of") }
+    var isComplete: Bool { number("groups") == number("of") }
 
     fileprivate func shown(_ name: String) -> String {
         if let number = number(name) { return name == "remember" ? "\(number)s" : "\(number)" }
         return bytes(name).isEmpty ? "-" : TerminalText.line(bytes(name))
     }
 
-    private func bytes(_ name: String) -> [UInt8] {
+    func bytes(_ name: String) -> [UInt8] {
         if case .bulk(let bytes) = self[name] { Array(bytes) } else { [] }
     }
 

@@ -79,7 +79,7 @@ struct SessionCreate: AsyncParsableCommand {
     )
     var requestKey: String?
 
-    @Option(name: .customLong("field"), help: "NAME=VALUE; can be repeated.")
+    @Option(name: .customLong("field"), help: "NAME=VALUE. Can be repeated.")
     var fields: [NameAndValue] = []
 
     func run() async throws {

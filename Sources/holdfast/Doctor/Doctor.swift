@@ -1,0 +1,70 @@
+// Implements `holdfast doctor`: says whether a cluster is ready for production.
+
+import ArgumentParser
+import Bytes
+import HoldfastClient
+import Sealing
+
+struct Doctor: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Checks whether a cluster is ready for production.",
+        discussion: """
+            Each finding says what can happen, and how to mend it. The command changes nothing, \
+            and prints no key's name. It needs the cluster's keys or the role 'operator'. Exit \
+            codes: 0 ready, 1 a finding that was not waived, 69 no --node could be reached.
+            """
+    )
+
+    @OptionGroup var options: ClusterWideOptions
+
+    @Option(help: "A check whose findings you accept. Can be repeated.")
+    var waive: [Finding.Check] = []
+
+    func run() async throws {
+        let notice = startWaitingNotice()
+        let facts = await ClusterFacts(of: options.cluster.connect())
+        notice.cancel()
+        let findings = Checkup(facts, options: connection).findings
+        let open = findings.filter { !waive.contains($0.check) }
+        if options.json {
+            let list = findings.map { finding -> JSON in
+                [
+                    "check": .text(finding.check.rawValue),
+                    "waived": .flag(waive.contains(finding.check)),
+                    "problem": .text(finding.problem), "remedy": .text(finding.remedy),
+                    "command": .text(finding.command),
+                ]
+            }
+            printOutput(json: ["ready": .flag(open.isEmpty), "findings": .list(list)])
+        } else {
+            printOutput(
+                open.flatMap {
+                    [
+                        "[\($0.check.rawValue)] \($0.problem).", "  \($0.remedy):",
+                        "    \($0.command)", "",
+                    ]
+                }
+            )
+            let waived = waive.filter(findings.map(\.check).contains).map(\.rawValue)
+            if !waived.isEmpty { printOutput("Waived: \(waived.joined(separator: ", ")).") }
+            printOutput(
+                open.isEmpty
+                    ? "Ready for production."
+                    : "Not ready for production. '--waive CHECK' accepts a risk."
+            )
+        }
+        if !open.isEmpty { throw CommandFailure.negative }
+    }
+
+    /// The options by which a suggested command reaches the same cluster.
+    private var connection: String {
+        let cluster = options.cluster
+        let given = [
+            ("config", cluster.file.config), ("ca", cluster.ca), ("user", cluster.login.user),
+            ("password-file", cluster.login.passwordFile),
+        ]
+        return cluster.nodes.map { " --node " + "\($0)".shellWord }.joined()
+            + given.compactMap { name, value in value.map { " --\(name) \($0.shellWord)" } }
+            .joined()
+    }
+}

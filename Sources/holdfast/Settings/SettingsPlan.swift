@@ -1,0 +1,220 @@
+// Finds the steps that make a cluster match a file. It tries each on a state machine with the
+// cluster's settings, so that the nodes' own rules refuse a wrong file before anything changes.
+
+import Bytes
+import ClusterConfig
+import Commands
+import HoldfastClient
+import HoldfastWire
+import Keyspace
+import Secrets
+import StateMachine
+
+struct SettingsPlan {
+    struct Step {
+        let title: String
+        var isNew = false
+        let details: [String]
+        /// Of HOLDFAST.
+        let subcommand: [String]
+
+        var text: String {
+            "\(isNew ? "add" : "change") \(title)"
+                + (details.isEmpty ? "" : ": " + details.joined(separator: ", "))
+        }
+    }
+
+    private(set) var steps: [Step] = []
+
+    private let file: SettingsFile
+    private let stored: StoredSettings
+    private let level: Int
+    private let reader = RequestReader(
+        secrets: SystemSecrets(),
+        bounds: RequestBounds(valueBytesMax: 1_024)
+    )
+    private var machine = StateMachine(seed: HashSeed(low: 0, high: 0), level: .latest)
+
+    /// The titles of what the cluster has, and the file lacks.
+    var unlisted: [String] {
+        Set(stored.settings.titles).subtracting(file.settings.titles + steps.map(\.title)).sorted()
+    }
+
+    /// `verifiers` has those of the passwords that are new, by user. `caller` logs the tool in.
+    init(
+        _ file: SettingsFile,
+        _ stored: StoredSettings,
+        level: Int,
+        verifiers: [String: String],
+        caller: String?
+    ) throws(ConfigurationError) {
+        (self.file, self.stored, self.level) = (file, stored, level)
+        let (old, any) = (stored.settings, PasswordVerifier.generate().verifier.text)
+        var present = old.apps.dropFirst().map { $0.subcommand(replacing: nil) }
+        present += old.users.map { $0.subcommand(verifier: any) } + old.rules.map(\.subcommand)
+        for subcommand in present { _ = refusal(of: subcommand) }
+
+        try planPolicies()
+        for rule in file.settings.rules { try plan(rule, among: old.rules, rule.subcommand) }
+        try planApplications()
+        // The first user ends anonymous access, and a change of the caller its login. The next run
+        // can then continue as an operator.
+        func rank(_ user: UserSetting) -> Int {
+            user.name == caller ? 2 : user.role == "operator" ? 0 : 1
+        }
+        for user in file.settings.users.sorted(by: { rank($0) < rank($1) }) {
+            try plan(user, verifiers[user.name])
+        }
+    }
+
+    private mutating func planPolicies() throws(ConfigurationError) {
+        let old = stored.settings.policies
+        var names = Set(old.map(\.policy.name))
+        for setting in file.settings.policies {
+            names.insert(setting.policy.name)
+            guard names.subtracting(["default"]).count <= Limits.policies else {
+                throw file.error(setting.title, "a cluster has at most \(Limits.policies) policies")
+            }
+            let words: [String]
+            do { words = try setting.policy.subcommand() } catch {
+                throw file.error(setting.title, error.message)
+            }
+            let revision = min(old[setting]?.revision ?? 0, .max - 1) + 1
+            try plan(setting, among: old, words + ["REVISION", "\(revision)"])
+        }
+    }
+
+    /// A user moves in the step that gives its application the databases.
+    private mutating func planApplications() throws(ConfigurationError) {
+        let old = stored.settings
+        var waiting = file.settings.apps + old.apps.filter { file.settings.apps[$0] == nil }
+        let moved = file.settings.users.filter { old.users[$0]?.app ?? $0.app != $0.app }
+        for user in moved {
+            guard waiting.contains(where: { $0.name == user.app }) else {
+                throw file.error(user.title, "there is no application '\(user.app)'")
+            }
+            guard let role = old.users[user]?.role, role != user.role, user.app != "default" else {
+                continue
+            }
+            try add(
+                Step(
+                    title: user.title,
+                    details: ["role: \(role) -> \(user.role)"],
+                    subcommand: ["USERS", "CHANGE", user.name, "ROLE", user.role]
+                )
+            )
+        }
+        while !waiting.isEmpty {
+            // The previous owner of a database goes first.
+            let next = waiting.firstIndex { app in
+                !waiting.contains {
+                    $0.name != app.name
+                        && old.apps[$0]?.databases.contains(where: app.databases.contains) == true
+                }
+            }
+            let app = waiting.remove(at: next ?? 0)
+            try checkData(of: app)
+            let users = moved.filter { $0.app == app.name }
+            try plan(
+                app,
+                among: old.apps,
+                app.subcommand(replacing: old.apps[app]) + users.flatMap { ["USER", $0.name] },
+                also: users.map { "\($0.title) moves to it" }
+            )
+        }
+    }
+
+    /// The state machine here has no data, so this refuses what `ApplicationsPlan` would.
+    private func checkData(of app: AppSetting) throws(ConfigurationError) {
+        let old = stored.settings.apps[app] ?? AppSetting(name: app.name)
+        for database in old.databases where stored.usage.databasesWithKeys.contains(database) {
+            let isKept =
+                database == old.databases[0]
+                ? database == app.databases.first : app.databases.contains(database)
+            guard isKept else {
+                throw file.error(
+                    app.title,
+                    "its clients would lose the keys of database \(database); keep its place in "
+                        + "'databases', or use 'holdfast apps set --force'"
+                )
+            }
+        }
+        let used = stored.usage[app.name]?.number("fullest-node") ?? 0
+        if app.memoryBytesMax != old.memoryBytesMax, app.memoryBytesMax > 0,
+            app.memoryBytesMax < used
+        {
+            throw file.error(
+                app.title,
+                "it stores \(ByteSize(bytes: used)), more than 'max-memory'"
+            )
+        }
+    }
+
+    private mutating func plan(_ user: UserSetting, _ verifier: String?) throws(ConfigurationError)
+    {
+        var (old, verifier) = (stored.settings.users[user], verifier)
+        if old == nil {
+            guard let first = verifier.take() else {
+                throw file.error(user.title, "a new user needs 'password-file'")
+            }
+            var added = user
+            added.isEnabled = true
+            try plan(added, among: [], user.subcommand(verifier: first))
+            old = added
+        } else if old?.app != user.app {
+            // As `planApplications` has left it.
+            old?.app = user.app
+            if user.app != "default" { old?.role = user.role }
+        }
+        let words = [
+            "USERS", "CHANGE", user.name, "ROLE", user.role, "STATE", user.isEnabled ? "ON" : "OFF",
+        ]
+        try plan(
+            user,
+            among: [old ?? user],
+            words + (verifier.map { ["VERIFIER", $0] } ?? []),
+            also: verifier == nil ? [] : ["a new password"]
+        )
+    }
+
+    private mutating func plan<Item: Setting>(
+        _ new: Item,
+        among all: [Item],
+        _ subcommand: [String],
+        also more: [String] = []
+    ) throws(ConfigurationError) {
+        let old = all[new]
+        var details = (old.map(new.changes) ?? new.lines) + more
+        if stored.partial.contains(new.title) { details.append("only some groups had it") }
+        guard old == nil || !details.isEmpty else { return }
+        try add(Step(title: new.title, isNew: old == nil, details: details, subcommand: subcommand))
+    }
+
+    private mutating func add(_ step: Step) throws(ConfigurationError) {
+        if let error = refusal(of: step.subcommand) { throw file.error(step.title, error.message) }
+        steps.append(step)
+    }
+
+    private mutating func refusal(of subcommand: [String]) -> ErrorReply? {
+        let frame = RequestFrame(arguments: (["HOLDFAST"] + subcommand).map { Array($0.utf8) })
+        let operation: Operation
+        do { operation = try reader.read(frame) } catch { return error }
+        guard operation.level.rawValue <= level else { return .oldLevel(needing: operation.level) }
+        let command: Command
+        switch operation {
+        case .multiGroup(.users(.command(let change))): command = .user(change)
+        case .multiGroup(.applications(.change(let change, _))): command = .applications(change)
+        case .multiGroup(.sessionKeys(.change(let change))): command = .sessionKeys(change)
+        default: return nil
+        }
+        return machine.apply(command).reply.asError
+    }
+}
+
+extension Array where Element: Setting {
+    /// The setting of the same name.
+    fileprivate subscript(other: Element) -> Element? {
+        let title = other.title
+        return first { $0.title == title }
+    }
+}

@@ -1,0 +1,72 @@
+// Reads the policies, applications, users and rules of a running cluster, and prints them as a file.
+
+import Bytes
+import ClusterStatus
+import HoldfastAdmin
+import HoldfastClient
+import HoldfastWire
+
+struct Settings {
+    var policies: [PolicySetting] = []
+    var apps: [AppSetting] = []
+    var users: [UserSetting] = []
+    var rules: [RuleSetting] = []
+
+    /// Without the default application, unless that has a limit.
+    private var chosenApps: [AppSetting] {
+        apps.filter { $0.name != "default" || !$0.lines.isEmpty }
+    }
+
+    var titles: [String] {
+        [policies.map(\.title), chosenApps.map(\.title), users.map(\.title), rules.map(\.title)]
+            .flatMap(\.self)
+    }
+
+    var yaml: [String] {
+        func named(_ name: String, _ setting: some Setting) -> [String] {
+            ["  \(JSON.quote(name)):" + (setting.lines.isEmpty ? " {}" : "")]
+                + setting.lines.map { "    " + $0 }
+        }
+        var lines = ["policies:"] + policies.flatMap { named($0.policy.name, $0) }
+        lines += ["apps:"] + chosenApps.flatMap { named($0.name, $0) }
+        lines += ["users:"] + users.flatMap { named($0.name, $0) }
+        return lines + ["session-keys:"] + rules.map { "  - {\($0.lines.joined(separator: ", "))}" }
+    }
+}
+
+struct StoredSettings {
+    var settings = Settings()
+    let usage: AppListing
+    /// The titles of the policies and rules that an interrupted change has left in only some groups.
+    var partial: Set<String> = []
+    /// Why a rule seems to protect nothing, by its title.
+    var warnings: [String: String] = [:]
+
+    init(of cluster: KnownCluster) async throws(AdminFailure) {
+        let unexpected = AdminFailure.unavailable(
+            "a node sent an unexpected reply: is it holdfastd?"
+        )
+        guard let usage = AppListing(try await cluster.administer(["APPS", "LIST"], since: 4)),
+            case .array(let policies) = try await cluster.administer(["POLICY", "LIST"]),
+            case .array(let rules) = try await cluster.administer(
+                ["SESSION-KEYS", "LIST"],
+                since: 4
+            )
+        else { throw unexpected }
+        self.usage = usage
+        settings.apps = usage.apps.map(AppSetting.init)
+        settings.users = try await Users(of: cluster).list().map(UserSetting.init)
+        for fields in policies.map(ReplyFields.init) {
+            guard let listed = try? ListedPolicy(.map(fields.pairs)) else { throw unexpected }
+            settings.policies.append(PolicySetting(listed))
+            if !listed.isEverywhere { partial.insert(PolicySetting(listed).title) }
+        }
+        for fields in rules.map(ReplyFields.init) {
+            let rule = RuleSetting(fields)
+            // The list has each version of a partial rule.
+            guard fields.isComplete || partial.insert(rule.title).inserted else { continue }
+            settings.rules.append(rule)
+            warnings[rule.title] = fields.text("warning")
+        }
+    }
+}
