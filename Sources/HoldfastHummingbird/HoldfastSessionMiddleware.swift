@@ -59,6 +59,11 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         public var origin: @Sendable (Request, Context) -> Origin = { request, _ in
             Origin(agent: request.headers[.userAgent])
         }
+        /// Whether an uncaught refusal becomes an `HTTPError` with the reason: 409 for the
+        /// session limit or a conflict, 503 for a full store, otherwise 500. If `false`,
+        /// outer middlewares get the `HoldfastError`. It is logged in either case. The default is
+        /// `true` for a ``HoldfastUserContext``, such as ``HoldfastContext``.
+        public var explainsRefusals = Context.self is any HoldfastUserContext.Type
 
         /// Creates the default configuration.
         public init() {}
@@ -99,16 +104,16 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
             }
         )
         let cookieValue = request.cookieValue(named: configuration.cookieName)
-        // An application may use bearer tokens of its own beside the cookie.
-        if configuration.acceptsBearerTokens, let value = request.bearerToken,
-            cookieValue == nil || SessionToken(rawValue: value) != nil
-        {
-            try await session.load(value, isBearer: true)
-        } else if let cookieValue {
-            try await session.load(cookieValue, isBearer: false)
-        }
         context.session = session
         do {
+            // An application may use bearer tokens of its own beside the cookie.
+            if configuration.acceptsBearerTokens, let value = request.bearerToken,
+                cookieValue == nil || SessionToken(rawValue: value) != nil
+            {
+                try await session.load(value, isBearer: true)
+            } else if let cookieValue {
+                try await session.load(cookieValue, isBearer: false)
+            }
             var response = try await next(request, context)
             await session.rotateIfDue(context.logger)
             if let change = session.takeCookie() {
@@ -121,11 +126,35 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
             }
             return response
         } catch {
+            let error = report(error, to: context.logger)
             await session.rotateIfDue(context.logger)
             guard let change = session.takeCookie() else { throw error }
             // The token was replaced or revoked: the error response must still update the cookie.
             throw ErrorWithCookie(error: error, cookies: cookies(change, of: session))
         }
+    }
+
+    /// Logs an uncaught `HoldfastError`, which Hummingbird does only at the level `debug`. Returns
+    /// the error to throw.
+    private func report(_ error: any Error, to logger: Logger) -> any Error {
+        // The application may have given `HoldfastError` a response of its own.
+        guard !(error is any HTTPResponseError), let failure = error as? HoldfastError,
+            failure.code != .cancelled
+        else { return error }
+        logger.warning(
+            "the handler did not catch an error of the session store",
+            metadata: ["error": "\(failure)"]
+        )
+        guard configuration.explainsRefusals, let refusal = failure.refusal else { return error }
+        let (status, reason): (HTTPResponse.Status, String) =
+            switch refusal {
+            case .limit, .conflict: (.conflict, failure.message)
+            case .error: (.internalServerError, failure.message)
+            case .full: (.serviceUnavailable, "it is full")
+            // Other messages can name the cluster's users and nodes.
+            default: (.internalServerError, refusal.rawValue)
+            }
+        return HTTPError(status, message: "the session store refused the call: \(reason)")
     }
 
     private func cookies(

@@ -31,7 +31,7 @@ public final class RequestSession: Sendable {
     private let store: StoreAccess?
     let origin: Origin
     /// Whether a 401 has the challenge for bearer tokens.
-    private let challenges: Bool
+    let challenges: Bool
     /// Whether the response has tokens in its body, so that it must not be cached.
     let issuedTokens = NIOLockedValueBox(false)
     /// The request's device cookie: empty if it has none, `nil` if none is configured.

@@ -17,12 +17,7 @@ import HoldfastHummingbird
 import Hummingbird
 import Logging
 
-struct Context: HoldfastRequestContext {
-    var coreContext: CoreRequestContextStorage
-    var session = RequestSession()
-
-    init(source: Source) { coreContext = .init(source: source) }
-}
+typealias Context = HoldfastContext<String>
 
 struct Login: Codable {
     var user: String

@@ -12,12 +12,7 @@ import HoldfastHummingbird
 import Hummingbird
 import Logging
 
-struct Context: HoldfastRequestContext {
-    var coreContext: CoreRequestContextStorage
-    var session = RequestSession()
-
-    init(source: Source) { coreContext = .init(source: source) }
-}
+typealias Context = HoldfastContext<String>
 
 /// The body of any request; each route needs some of the members.
 struct Body: Decodable {
@@ -41,23 +36,11 @@ struct Tokens: ResponseEncodable {
 
 /// The members of `Tokens`, and those that OAuth libraries and TokenKeeper.swift read.
 struct Login: ResponseEncodable {
-    enum Member: String, CodingKey {
-        case id = "access_token"
-        case token = "refresh_token"
-        case type = "token_type"
-        case seconds = "expires_in"
-    }
-
     var session: Session
 
     func encode(to encoder: any Encoder) throws {
         try Tokens(session).encode(to: encoder)
-        let life = session.tokenExpiresAt?.duration(since: session.state.createdAt)
-        var members = encoder.container(keyedBy: Member.self)
-        try members.encode(session.token.rawValue, forKey: .id)
-        try members.encode(session.refreshToken?.rawValue, forKey: .token)
-        try members.encode("Bearer", forKey: .type)
-        try members.encode(life?.components.seconds, forKey: .seconds)
+        try HoldfastTokenResponse(session, at: session.state.createdAt).encode(to: encoder)
     }
 }
 
@@ -141,9 +124,8 @@ router.post("step-up") { request, context in
     return Tokens(try await context.session.refresh(token, assurance: 2, methods: "pwd otp"))
 }
 
-router.get("payments") { _, context in
-    ["user": try context.session.require(assurance: 2).state.subject]
-}
+router.group().add(middleware: HoldfastUserMiddleware(assurance: 2))
+    .get("payments") { _, context in ["user": try context.requireUser()] }
 
 router.get("devices") { _, context in
     let own = try context.session.require().state.handle
