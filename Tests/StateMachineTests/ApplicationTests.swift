@@ -106,6 +106,23 @@ struct ApplicationTests {
         #expect([shop, .default].map { machine.usage.sessions(of: $0).count } == [0, 2_500])
     }
 
+    @Test("users move together with the databases, or nothing changes")
+    mutating func jointMove() throws {
+        for (name, role) in [("web", UserRole.app), ("ops", .operation)] {
+            _ = machine.apply(.user(.add(User(name: bytes(name), role: role, verifier: [1]))))
+        }
+        for names in [["web", "absent"], ["web", "ops"], ["web"]] {
+            #expect(machine.applications.ids.count == 2)
+            #expect(machine.userList.allSatisfy { $0.application == .default })
+            var blog = ApplicationSettings(name: "blog", databases: [3])
+            blog.users = names.map { bytes($0) }
+            let command = try decoded(.applications(.add(blog)))
+            #expect(command.level == .fifth)
+            #expect((machine.apply(command) == .ok) == (names.count == 1))
+        }
+        #expect(try machine.userList.last?.application == machine.applications.require("blog"))
+    }
+
     @Test("a database has one owner, and a number is never another name's")
     func table() throws {
         var table = machine.applications

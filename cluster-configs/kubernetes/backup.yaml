@@ -19,6 +19,13 @@ spec:
           labels: {app.kubernetes.io/name: holdfast-backup}
         spec:
           restartPolicy: Never
+          # Only one machine can mount the volume, and the list of logouts is always written to it.
+          affinity:
+            podAffinity:
+              requiredDuringSchedulingIgnoredDuringExecution:
+                - topologyKey: kubernetes.io/hostname
+                  labelSelector:
+                    matchLabels: {app.kubernetes.io/name: holdfast-logouts}
           automountServiceAccountToken: false
           enableServiceLinks: false
           securityContext:

@@ -3,11 +3,11 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 # The host names in holdfast.yaml contain the namespace.
 namespace: holdfast
-resources: [services.yaml, statefulset.yaml, budget.yaml, backup.yaml]
+resources: [services.yaml, statefulset.yaml, budget.yaml, backup.yaml, logouts.yaml]
 images:
   # Add 'newName' with the image's name in your registry.
   - name: holdfast
-    newTag: 0.3.0
+    newTag: 0.4.0
 configMapGenerator:
   - name: holdfast
     files: [holdfast.yaml]

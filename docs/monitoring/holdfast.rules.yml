@@ -199,6 +199,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has recorded no backup"
 
+      # The writer reports to one node at a time. This also fires if no list is kept.
+      - alert: HoldfastLogoutListBehind
+        expr: time() - max by (job) (holdfast_last_logout_list_timestamp_seconds) > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the list of logouts of {{ $labels.job }} is not current, so a restore would revive sessions"
+
       - alert: HoldfastReplicaRepairs
         expr: holdfast_groups_repairing > 0
         for: 15m

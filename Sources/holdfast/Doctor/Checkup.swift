@@ -202,7 +202,8 @@ struct Checkup {
         if ages[1] > Self.listSecondsMax {
             add(
                 .logouts,
-                "No list of logouts is current, so a restore must end all sessions, or revives ended ones",
+                "No list of logouts is current, so a restore must end all sessions, or "
+                    + "revives ended ones",
                 remedy,
                 "systemctl enable --now holdfast-logouts.service"
             )
@@ -218,7 +219,8 @@ struct Checkup {
                 preset?.prefix == keys.prefix ? "--preset \(keys.preset)" : keys.prefix.shellWord
             add(
                 .sessions,
-                "Database \(keys.database) has keys like the sessions of \(keys.preset), and no rule: "
+                "Database \(keys.database) has keys like the sessions of "
+                    + "\(keys.preset), and no rule: "
                     + "a slow request or a restore can undo a logout",
                 (preset?.note.map { "First \($0). " } ?? "")
                     + "If only sessions have that prefix, add the rule",
@@ -231,7 +233,8 @@ struct Checkup {
             add(
                 .rules,
                 "The \(rule.title) \(warning). Logouts may not be final",
-                "Log in and out once, and see both counted; if not, see docs/guides/session-keys.md",
+                "Log in and out once, and see both counted; if not, see "
+                    + "docs/guides/session-keys.md",
                 tool("session-keys list")
             )
         }
@@ -298,7 +301,8 @@ struct Checkup {
             let owner = facts.stored?.settings.apps.first { $0.databases.contains(Int64(database)) }
             add(
                 .import,
-                "The import into database \(database) is not finished, and takes memory for each write",
+                "The import into database \(database) is not finished, and takes memory "
+                    + "for each write",
                 "After its last repeat",
                 tool(
                     "import --finish --database \(database)"

@@ -14,7 +14,7 @@ struct ClusterFacts {
         let database: Int64
     }
 
-    /// SCAN's order is random, so these nearly always show a kind that has a thousandth of the keys.
+    /// SCAN's order is random, so these nearly always show a kind with a thousandth of the keys.
     private static let sampledKeys = 10_000
 
     let now = CreationTime.now.unixSeconds

@@ -117,7 +117,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         }
     }
 
-    /// Returns the time until the next report. A failure must not stop the list; its alert shows it.
+    /// Returns the time until the next report. A failure must not stop the list; an alert shows it.
     private func reportCurrentList(to client: HoldfastClient) async -> Duration {
         let words = ["HOLDFAST", "BACKUP", "LISTED"].map { Array($0.utf8) }
         do {

@@ -1,4 +1,4 @@
-// The policies, applications, users and rules of a cluster, as the file of `holdfast apply` has them.
+// The policies, applications, users and rules, as the file of `holdfast apply` has them.
 
 import Bytes
 import ClusterConfig

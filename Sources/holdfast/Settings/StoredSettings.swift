@@ -1,4 +1,4 @@
-// Reads the policies, applications, users and rules of a running cluster, and prints them as a file.
+// Reads the policies, applications, users and rules of a cluster, and prints them as a file.
 
 import Bytes
 import ClusterStatus
@@ -37,7 +37,7 @@ struct Settings {
 struct StoredSettings {
     var settings = Settings()
     let usage: AppListing
-    /// The titles of the policies and rules that an interrupted change has left in only some groups.
+    /// The titles of the policies and rules that only some groups have, after an interruption.
     var partial: Set<String> = []
     /// Why a rule seems to protect nothing, by its title.
     var warnings: [String: String] = [:]

@@ -170,6 +170,21 @@ def run_backup_job(cluster: StatefulSet, sessions: int) -> None:
     )
     file = json.loads(job.run(*container["command"], "--json"))["file"]
     expect(json.loads(job.run("holdfast", "verify", file, "--json"))["sessions"] >= sessions, "the job's backup lacks sessions")
+    keep_logouts(node, job, volumes["backups"])
+
+
+def keep_logouts(node: Container, job: Container, backups: Path) -> None:
+    """Runs the Deployment's pod, which has the volumes of the job."""
+    (container,) = documents(MANIFESTS / "logouts.yaml")[0]["spec"]["template"]["spec"]["containers"]
+    password = node.run("holdfast", "users", "add", "logouts", "--role", "operator", "--quiet")
+    environment = {each["name"]: each.get("value", password) for each in container["env"]}
+    pod = dataclasses.replace(job, name="logouts", command=container["command"], environment=environment)
+    session = json.loads(pod.run("holdfast", "session", "create", "leaver", "--json"))["id"]
+    pod.run("holdfast", "session", "revoke", "--", session)
+    with running([pod]):
+        pod.start()
+        wait_for("a listed logout", lambda: any(session[:22] in each.read_text() for each in backups.glob("*.txt")))
+        wait_for("the doctor's consent", lambda: node.attempt("holdfast", "doctor", "--waive", "memory").returncode == 0)
 
 
 def replace_lost_volume(cluster: StatefulSet, files: dict[str, str]) -> None:

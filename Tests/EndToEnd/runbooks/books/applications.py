@@ -32,13 +32,12 @@ def life(cluster: Cluster, add: str, add_user: str, show: str, remove_user: str,
 
 
 @runbook("applications#Databases and channels")
-def existing_database(cluster: Cluster, add: str, move: str) -> None:
+def existing_database(cluster: Cluster, add: str) -> None:
     cluster.begin()
     become_operator(cluster)
     blog = client_of("blog-web", cluster.run("holdfast users add blog-web --role app"))
     blog.ask_all(cluster.host, [("SELECT", 1), ("SET", "post", "kept")])
     cluster.run(add)
-    cluster.run(move)
     for node in cluster.nodes:
         expect(blog.ask(node.host, "GET", "post") == "kept", "the application starts in its database")
 

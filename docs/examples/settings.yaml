@@ -1,0 +1,15 @@
+# For 'holdfast apply': see docs/operations/apply.md.
+policies:
+  mobile: {preset: mobile, places: true}
+  web: {idle: 30m, ttl: 12h, max-evict: 10, count-own: true}
+
+apps:
+  blog: {databases: [1], max-memory: 128MiB}
+
+# Create each password file with: (umask 077; openssl rand -hex 32 > NAME.password)
+users:
+  admin: {role: operator, password-file: admin.password}
+  blog-web: {role: app, app: blog, password-file: blog-web.password}
+
+session-keys:
+  - {preset: django, database: 1}
