@@ -43,7 +43,13 @@ def log_out_everywhere(port: int, folder: pathlib.Path) -> str:
     laptop.count()
     tracked = ask(ADDRESS, "SMEMBERS", f"user-sessions:{name}").value
     expect(len(tracked) == 1, f"after the next login the user's set has {tracked}")
-    return "holds"
+    laptop.slow_path = "/new_id"
+    laptop.request(laptop.slow_path)
+    laptop.count()
+    phone.request(f"/tracked_login?{name}")
+    with laptop.held_request(folder):
+        phone.request("/everywhere")
+    return "undone" if is_valid(laptop) else "holds"
 
 
 class Race(contextlib.ExitStack):

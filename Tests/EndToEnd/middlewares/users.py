@@ -38,6 +38,7 @@ class User:
 
     # The least increase of the count from one request to the next.
     step = 1
+    slow_path = "/count"
 
     def __init__(self, port: int, name: str) -> None:
         self.port, self.name = port, name
@@ -89,14 +90,14 @@ class User:
         The request renames the file `hold` in the application's folder to `held`, and waits until that is removed.
         """
         (folder / "hold").touch()
-        connection = self.send("GET", "/count", None, {})
+        connection = self.send("GET", self.slow_path, None, {})
         wait_until((folder / "held").exists, "the slow request has not arrived")
         try:
             yield
         finally:
             (folder / "held").unlink()
         # A middleware that notices the logout, or the loss of its lock, fails the request.
-        self.receive("/count", connection, may_fail=True)
+        self.receive(self.slow_path, connection, may_fail=True)
 
     def log_out(self) -> None:
         self.request("/logout")

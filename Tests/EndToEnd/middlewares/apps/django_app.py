@@ -41,12 +41,20 @@ def tracked_login(request: HttpRequest) -> HttpResponse:
     return response
 
 
+def new_id(request: HttpRequest) -> HttpResponse:
+    user = request.session["user"]
+    pass_gate()
+    request.session.cycle_key()
+    guide["track_session"](user, request.session)
+    return HttpResponse()
+
+
 def everywhere(request: HttpRequest) -> HttpResponse:
     guide["log_out_everywhere"](request.session["user"])
     return logout(request)
 
 
-urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout, tracked_login, everywhere)]
+urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout, tracked_login, new_id, everywhere)]
 settings.configure(
     SECRET_KEY="test",
     ALLOWED_HOSTS=["127.0.0.1"],

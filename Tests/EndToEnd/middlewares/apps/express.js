@@ -39,6 +39,15 @@ app.get("/tracked_login", (request, response, next) => {
     app.locals.trackSession(query(request), request).then(reply(response), next);
   });
 });
+app.get("/new_id", async (request, response, next) => {
+  const { user, count, logouts } = request.session;
+  await passGate();
+  request.session.regenerate((error) => {
+    if (error) return next(error);
+    Object.assign(request.session, { user, count, logouts });
+    app.locals.trackSession(user, request).then(reply(response), next);
+  });
+});
 app.get("/everywhere", (request, response, next) => {
   app.locals.logOutEverywhere(request.session.user).then(() => request.session.destroy(reply(response)), next);
 });

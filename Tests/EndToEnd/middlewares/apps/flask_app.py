@@ -44,6 +44,14 @@ def tracked_login() -> str:
     return token
 
 
+@application.route("/new_id")
+def new_id() -> str:
+    pass_gate()
+    application.session_interface.regenerate(session)
+    settings["track_session"](session["user"], session)
+    return ""
+
+
 @application.route("/everywhere")
 def everywhere() -> str:
     settings["log_out_everywhere"](session["user"])
