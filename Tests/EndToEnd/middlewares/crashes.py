@@ -82,7 +82,7 @@ def crash(cluster: Cluster, nodes: list[str], frozen: list[str], users: dict[str
                 time.sleep(DOWN_SECONDS)
                 wait_until_all_are_served(everybody, f"some users are not served without {node}")
                 cluster.restart(node)
-                wait_until(cluster.is_ready, f"{node} has not caught up")
+                cluster.recover(node)
                 time.sleep(RETURN_SECONDS)
             for node in frozen:
                 say(f"  freezing {node}{', the master' * (node == cluster.master())}, under {', '.join(users)}")
@@ -92,7 +92,7 @@ def crash(cluster: Cluster, nodes: list[str], frozen: list[str], users: dict[str
                     time.sleep(DETECTION_SECONDS)
                     expect(cluster.is_down_in_haproxy(node), f"haproxy still uses {node} after {DETECTION_SECONDS} s")
                     time.sleep(FROZEN_SECONDS - DETECTION_SECONDS)
-                wait_until(cluster.is_ready, f"{node} has not caught up")
+                cluster.recover(node)
                 time.sleep(RETURN_SECONDS)
                 wait_until_all_are_served(everybody, f"some users are not served after the freeze of {node}")
             wait_until_all_are_served(everybody, "some users are not served after the last restart")

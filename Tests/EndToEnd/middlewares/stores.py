@@ -71,7 +71,14 @@ class Cluster(Nodes):
         wait_until(lambda: self.is_down_in_haproxy(name) and accepts_writes(), f"no node replaces {name}")
         yield
         self.restart(name)
+        self.recover(name)
+
+    def recover(self, name: str) -> None:
+        """Waits for a node after a fault. A planned restart follows, or its next fault would make it unfit for minutes."""
         wait_until(self.is_ready, f"{name} has not caught up")
+        self.children[name].terminate()
+        self.restart(name)
+        wait_until(self.is_ready, f"{name} is not ready after a planned restart")
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
