@@ -44,6 +44,15 @@ struct Checkup {
     /// `options` ends each suggested command of this tool.
     init(_ facts: ClusterFacts, options: String) {
         (self.facts, self.options) = (facts, options)
+        guard status.silence == nil else {
+            add(
+                .unchecked,
+                "No node answers this tool (\(status.nodes.first?.condition ?? ""))",
+                "If they run, repeat this on a node's machine, or log in",
+                "holdfast doctor --node HOST:7101 --ca ca.pem --user NAME --password-file FILE"
+            )
+            return
+        }
         checkHealth()
         checkRedundancy()
         checkSecurity()
@@ -65,12 +74,22 @@ struct Checkup {
     private mutating func checkHealth() {
         let verdict = ClusterVerdict(status)
         let faults = verdict.reasons.filter { !status.warnings.contains($0) }
-        if !faults.isEmpty || !status.hasAllLeaders {
+        for fault in faults {
+            let (remedy, command) = remedy(
+                for: status.nodes.first { fault.hasPrefix("\($0.name): ") }
+            )
+            add(.nodes, "\(fault). \(verdict.text)", remedy, command)
+        }
+        // With `replicas`, group 0 has learners permanently.
+        let groups = (status.isPlaced ? 1 : 0)..<status.groupCount
+        if groups.compactMap(status.view).contains(where: {
+            !$0.voterSets.isEmpty && $0.voterSets != [$0.members]
+        }) {
             add(
                 .nodes,
-                (faults + [verdict.text]).joined(separator: ". "),
-                "Start the node there. If it runs, see docs/operations/sick.md",
-                "systemctl start holdfast"
+                "A change of members is not finished, so a node adds no safety yet",
+                "Repeat its 'members' or 'rebalance' command. This shows the state",
+                tool("members list")
             )
         }
         for warning in status.clockWarnings {
@@ -81,6 +100,24 @@ struct Checkup {
                 "timedatectl set-ntp true"
             )
         }
+    }
+
+    private func remedy(for node: NodeReport?) -> (String, command: String) {
+        guard let node else {
+            return ("See the members, and repeat their last change", tool("members list"))
+        }
+        if node.problem != nil {
+            return ("Check its machine and network, and start it there", "systemctl start holdfast")
+        }
+        if node.isMemoryFull {
+            return (
+                "Raise 'limits.max-memory' (docs/operations/full-memory.md), and run", Self.reload
+            )
+        }
+        if [.low, .full].contains(node.disk) {
+            return ("Free some space (docs/operations/full-disk.md), and check", tool("status"))
+        }
+        return ("Remove the cause (docs/operations/sick.md), and run there", Self.restart)
     }
 
     private mutating func checkRedundancy() {
@@ -97,6 +134,7 @@ struct Checkup {
         }
         let configuration = answering.lazy.compactMap { [facts] in facts.configurations[$0.name] }
             .first
+        let isPlaced = status.isPlaced || configuration?.text("replicas") ?? "-" != "-"
         var (byHost, byZone) = (facts.nodes, facts.nodes)
         for (index, node) in facts.nodes.enumerated() {
             byHost[index].zone = "host \(node.host)"
@@ -108,10 +146,10 @@ struct Checkup {
             add(
                 .zones,
                 "A majority depends on \(place), so its failure stops the cluster or a part of it",
-                status.isPlaced
+                isPlaced
                     ? "Run nodes in three zones, and spread the groups"
                     : "Move a node elsewhere (docs/operations/replace.md)",
-                status.isPlaced ? tool("rebalance") : "holdfast members replace --node OLD --by NEW"
+                isPlaced ? tool("rebalance") : "holdfast members replace --node OLD --by NEW"
             )
         }
     }
@@ -193,7 +231,7 @@ struct Checkup {
         if ages[0] > Self.backupSecondsMax {
             add(
                 .backup,
-                "No backup was taken for three hours: if the disks are lost, so are sessions, "
+                "No backup is newer than three hours: if the disks are lost, so are sessions, "
                     + "users and rules",
                 remedy,
                 "systemctl enable --now holdfast-backup.timer && systemctl start holdfast-backup"
@@ -250,7 +288,7 @@ struct Checkup {
 
     private mutating func checkSettings() {
         let all = facts.configurations.sorted { $0.key < $1.key }
-        let remedy = "Give all nodes the same valid file, and restart one at a time"
+        let remedy = "Give all nodes the same file. If a reload is not enough, restart each in turn"
         for key in all.first?.value.names ?? []
         where !Self.localSettings.contains(where: key.hasPrefix) {
             guard Set(all.compactMap { $1.text(key) }).count > 1 else { continue }

@@ -14,8 +14,8 @@ struct ClusterFacts {
         let database: Int64
     }
 
-    /// SCAN's order is random, so these nearly always show a kind with a thousandth of the keys.
-    private static let sampledKeys = 10_000
+    /// Of each database. SCAN's order is random, so these are a fair sample.
+    private static let sampledKeys = 100_000
 
     let now = CreationTime.now.unixSeconds
     let status: ClusterStatus

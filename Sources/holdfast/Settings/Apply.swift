@@ -86,6 +86,16 @@ extension SettingsFile {
         let silent = status.nodes.filter { $0.problem != nil }.map(\.id)
         _ = cluster.nodes.partition { silent.contains($0.number) }
         let plan = try await plan(for: cluster, status, caller)
+        if !isDry, plan.steps.contains(where: { $0.subcommand.contains("DATABASES") }),
+            let node = status.nodes.first(where: { $0.isMember && $0.problem != nil })
+        {
+            throw CommandFailure(
+                .unavailable(
+                    "databases move only while all nodes answer; nothing was changed "
+                        + "(\(node.name): \(node.condition))"
+                )
+            )
+        }
         for step in plan.steps {
             if !isDry { try await Self.send(step, to: cluster) }
             show(step)

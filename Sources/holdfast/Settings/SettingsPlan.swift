@@ -115,11 +115,38 @@ struct SettingsPlan {
             let app = waiting.remove(at: next ?? 0)
             try checkData(of: app)
             let users = moved.filter { $0.app == app.name }
+            try checkMove(of: users, to: app)
             try plan(
                 app,
                 among: old.apps,
                 app.subcommand(replacing: old.apps[app]) + users.flatMap { ["USER", $0.name] },
                 also: users.map { "\($0.title) moves to it" }
+            )
+        }
+    }
+
+    /// Refuses to part users from their data, which would log everybody out. The cluster does not
+    /// know which user has which database, so one that comes along is enough.
+    private func checkMove(of users: [UserSetting], to app: AppSetting) throws(ConfigurationError) {
+        let own = stored.settings.apps[app]?.databases ?? []
+        let gained = app.databases.filter {
+            !own.contains($0) && stored.usage.databasesWithKeys.contains($0)
+        }
+        if let database = gained.first, users.isEmpty {
+            throw file.error(
+                app.title,
+                "the clients of database \(database) would lose its keys; give their user "
+                    + "'app: \(app.name)', or use 'holdfast apps' if you mean that"
+            )
+        }
+        for user in users {
+            guard let old = stored.settings.users[user].flatMap({ stored.usage[$0.app] }),
+                old.sessions + old.keys > 0, !old.databases.contains(where: gained.contains)
+            else { continue }
+            throw file.error(
+                user.title,
+                "it would lose the sessions and keys of '\(old.name)'; keep 'app: \(old.name)', "
+                    + "or use 'holdfast users move' if you mean that"
             )
         }
     }

@@ -59,6 +59,9 @@ struct SettingsTests {
             try company.tool("users password shop --new-password-file \(cluster.data("password"))")
             #expect(try shop.ask("SET sess:secret 1") == ["OK"])
 
+            try write("users: {shop: {role: app}}", to: path)
+            #expect(try company.tool("apply \(path)", exits: 78).contains("would lose"))
+
             let findings = try company.tool("doctor --waive backup", exits: 1)
             #expect(findings.contains("session-keys add --preset connect-redis --database 2"))
             #expect(
