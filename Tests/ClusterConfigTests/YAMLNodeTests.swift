@@ -29,7 +29,11 @@ struct YAMLNodeTests {
             ("a: 1\nb: *c", "f:2: is not YAML: found undefined alias"),
             ("a: &b [*b]", "f:1: is not YAML: found undefined alias"),
             ("a: 1\n\nb: \u{1}", "f:3: is not YAML: control characters are not allowed"),
-            ("a:\n\tb: 1", "f:2: is not YAML: found character that cannot start any token"),
+            (
+                "a:\n\tb: 1",
+                "f:2: is not YAML: found character that cannot start any token; "
+                    + "indent with spaces, not tabs"
+            ),
             ("# only a comment\n", "f: is empty"),
         ]
     )

@@ -66,7 +66,7 @@ package struct Demand: Sendable {
 extension LocalCommand {
     fileprivate var subject: Demand.Subject {
         switch self {
-        case .transaction, .script, .subscription: .data
+        case .transaction, .script, .subscription, .backup(.listed): .data
         case .authenticate(let credentials): credentials.isClusterLogin ? .node : .users
         case .hello(let hello):
             hello.application != nil || hello.credentials?.isClusterLogin == false ? .users : .node

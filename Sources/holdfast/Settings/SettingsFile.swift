@@ -2,8 +2,10 @@
 
 import ArgumentParser
 import ClusterConfig
+import Commands
 import HoldfastClient
 import NodeBasics
+import StateMachine
 
 struct SettingsFile {
     let path: String
@@ -103,6 +105,9 @@ struct SettingsFile {
         )
         let name = try values.text("password-file")
         try values.finish()
+        guard user.app == "default" || UserRole(name: user.role)?.spansCluster != true else {
+            throw values.error("app", "needs the role 'app' or 'check'")
+        }
         guard let name else { return user }
         let slash = UInt8(ascii: "/")
         let directory = path.utf8.reversed().drop { $0 != slash }.reversed()
