@@ -135,8 +135,8 @@ struct SettingsPlan {
         if let database = gained.first, users.isEmpty {
             throw file.error(
                 app.title,
-                "the clients of database \(database) would lose its keys; give their user "
-                    + "'app: \(app.name)', or use 'holdfast apps' if you mean that"
+                "the clients of database \(database) would lose its keys; move their user "
+                    + "in the same run, or use 'holdfast apps' if you mean that"
             )
         }
         for user in users {
