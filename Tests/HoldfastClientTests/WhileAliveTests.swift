@@ -105,7 +105,15 @@ struct WhileAliveTests {
         await withDiscardingTaskGroup { group in
             for _ in 0..<4_200 {
                 group.addTask {
-                    _ = await interruption(of: session, at: client) { started.withLock { $0 += 1 } }
+                    // Each `#expect(throws:)` would walk through the errors of all callers.
+                    try? await client.sessions.whileAlive(
+                        session,
+                        every: .milliseconds(200),
+                        tolerating: .seconds(60)
+                    ) {
+                        started.withLock { $0 += 1 }
+                        try await Task.sleep(for: .seconds(60))
+                    }
                 }
             }
         }
