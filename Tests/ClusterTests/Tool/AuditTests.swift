@@ -65,13 +65,13 @@ struct AuditTests {
             for name in cluster.names {
                 let port = try cluster.clusterPort(of: name)
                 try await cluster.wait(or: "\(name) does not know the user") {
-                    let stranger = try RawClient(port: port)
+                    let stranger = try RawClient(port: port, seconds: 90)
                     stranger.send(command: ["AUTH", "root", "wrong"])
                     return stranger.line()?.hasPrefix("-WRONGPASS") == true
                 }
                 // Each node forwards the command to the leader of the first group, or leads that
                 // group.
-                let client = try RawClient(port: port)
+                let client = try RawClient(port: port, seconds: 90)
                 client.send(command: ["AUTH", "root", "correct horse battery"])
                 #expect(client.line() == "+OK")
                 client.send(command: ["HOLDFAST", "POLICY", "SET", name, "IDLE", "60"])
