@@ -6,6 +6,7 @@ import Bytes
 import ClusterStatus
 import Commands
 import HoldfastAdmin
+import HoldfastWire
 import NodeBasics
 import Secrets
 package import StateMachine
@@ -225,7 +226,8 @@ struct UsersPassword: AsyncParsableCommand {
                             stored = try await users.verifier(of: name, for: secret.password)
                         }
                     } catch {
-                        guard case .refused(let text) = error, text.hasPrefix("OLDLEVEL") else {
+                        guard case .refused(let text) = error, ErrorReply(text).code == "OLDLEVEL"
+                        else {
                             throw error
                         }
                     }

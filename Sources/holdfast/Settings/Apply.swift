@@ -156,7 +156,7 @@ extension SettingsFile {
             }
         } until: {
             // The previous change of a policy may still be on its way to the sessions.
-            $0?.description.hasPrefix("TRYAGAIN") != true
+            ErrorReply($0?.description ?? "").code != "TRYAGAIN"
         }
         guard let failure else { return }
         reportError("stopped at \(step.title); the next run continues there")
