@@ -58,6 +58,9 @@ package enum Limits {
     /// the log: to restart the idle timeout, to record a misused id, or to advance the clock. Such
     /// a write is a follow-up. Must not exceed the state machine's `Limits.handlesPerTouch`.
     package static let followUpsPerEntryMax = 8_192
+    /// The period of the entries that only expire records: by default a tenth of a second, as in
+    /// Redis. All groups count the same ticks, so their entries share a sync.
+    static let timeEntryTicks = 2
     /// Maximum node-reported events in one entry; equal to the state machine's limit per command.
     static let eventsPerEntryMax = 64
 

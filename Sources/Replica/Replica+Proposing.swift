@@ -12,7 +12,7 @@ extension Replica {
         let canProposeTime = !proposals.hasQueued && space != .exhausted
         if canProposeTime, isTimeEntryDue(at: now) {
             proposals.enqueueTimeEntry()
-            timeEntryTick = ticks
+            timeEntryPeriod = ticks / Limits.timeEntryTicks
         }
         proposals.encodeSaves { patcher.encode($0, at: now, raft, applied: applied, machine) }
         while let proposal = proposals.nextProposal(at: now, tick: ticks) {
@@ -29,10 +29,11 @@ extension Replica {
 
     /// Whether an idle leader must propose an entry without commands, whose timestamp expires the
     /// records that are due. Otherwise they would wait for the next write. Not needed while another
-    /// proposal is pending. Each costs a sync, so only an unfinished sweep gets several in a tick.
+    /// proposal is pending. Each costs a sync, so only a sweep gets several in a period.
     private func isTimeEntryDue(at now: MachineTime) -> Bool {
         guard let deadline = machine.nextDeadline else { return false }
-        guard timeEntryTick != ticks || deadline <= machine.time else { return false }
+        let isNewPeriod = timeEntryPeriod != ticks / Limits.timeEntryTicks
+        guard isNewPeriod || deadline <= machine.time else { return false }
         return deadline <= now && !proposals.hasPending(in: raft.term)
     }
 

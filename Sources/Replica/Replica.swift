@@ -107,8 +107,8 @@ package struct Replica: Sendable {
     /// The group's time of day in the latest turn: the node's, unless the log is ahead of that.
     package private(set) var time = MachineTime.zero
     var loggedTime = SlowClock()
-    /// The last tick in which this node has proposed an entry only for its time.
-    var timeEntryTick: Int?
+    /// The last period in which this node has proposed an entry only for its time.
+    var timeEntryPeriod: Int?
 
     /// The output of the Raft node that this turn has not processed yet.
     var raftEffects = Effects()

@@ -41,8 +41,8 @@ struct TouchTests {
         return entries
     }
 
-    @Test("expiring keys cause one entry in a tick, however many turns it has")
-    func oneTimeEntryInATick() {
+    @Test("expiring keys cause one entry in two ticks, however many turns these have")
+    func oneTimeEntryInAPeriod() {
         var (group, leader) = Self.groupWithSession()
         for number in 1...20 {
             group.write(redis("PSETEX", "\(number)", "\(number)", ""), at: leader)
@@ -54,8 +54,15 @@ struct TouchTests {
             group.settle()
         }
         #expect(group[leader].raft.log.last.index == start.next)
-        group.tickAll()
+        group.tickAll(count: 2)
         #expect(group[leader].machine.gauges.values == 0)
+
+        for number in 1...40 {
+            group.write(redis("PSETEX", "\(number)", "\(100 * number)", ""), at: leader)
+        }
+        let second = group[leader].raft.log.last.index
+        group.tickAll(count: 20)
+        #expect(group[leader].raft.log.last.index.distance(from: second) == 10)
     }
 
     @Test(
