@@ -98,6 +98,15 @@ package indirect enum Action: Sendable {
         }
     }
 
+    /// Whether this is a transaction or a script.
+    package var hasManyCommands: Bool {
+        switch self {
+        case .readTransaction, .script: true
+        case .write(let command, _): command.transaction != nil
+        default: false
+        }
+    }
+
     package var isScript: Bool { if case .script = self { true } else { false } }
 
     package var isWrite: Bool {

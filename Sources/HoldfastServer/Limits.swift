@@ -45,6 +45,8 @@ enum Limits {
     static let longReadsMax = 4_096
     /// Ticks between long reads while the clients are short of memory.
     static let longReadPauseTicks = 5
+    /// Maximum ticks for which a long read waits for room in the machine.
+    static let longReadRoomTicks = 20
 
     // MARK: Memory of clients
 

@@ -54,7 +54,8 @@ package final class ClientRequest {
     /// The open step, if steps run one after the other.
     var step: RequestStep?
     var stepCount = 0
-    var hasForwardedReply = false
+    /// Whether another node has sent a part of the reply, or many commands may have copied theirs.
+    var hasCopies = false
     /// The id of its client, while it waits as a lookup.
     var client: UInt64 = 0
     /// The hash of a lookup's key in its group, once its record is prefetched.

@@ -10,6 +10,7 @@
 import ClusterConfig
 import Commands
 import HoldfastWire
+import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -125,8 +126,17 @@ extension ServerLimits {
     /// Returns how much of `held` the clients may keep. The manual asks for a machine with twice
     /// the limit on data; snapshots, the allocator and clients do not fit if all peak at once.
     func clientBytesMax(held: Int, dataBytes: Int, residentBytes: Int) -> Int {
-        let machine = LogBudget.machineBytes(forLimit: max(memoryBytesMax, dataBytes))
-        return max(clientBytesKept, held + machine / 8 * 7 - residentBytes)
+        max(clientBytesKept, held + machineBytes(for: dataBytes) / 8 * 7 - residentBytes)
+    }
+
+    /// Returns how many of the largest reads or commands fit into that machine.
+    func longWorkRoom(dataBytes: Int, residentBytes: Int) -> Int {
+        guard memoryBytesMax > 0 else { return .max }
+        return (machineBytes(for: dataBytes) - residentBytes) / Price.budget.reply
+    }
+
+    private func machineBytes(for dataBytes: Int) -> Int {
+        LogBudget.machineBytes(forLimit: max(memoryBytesMax, dataBytes))
     }
 }
 
@@ -144,7 +154,9 @@ extension Reactor {
             let resident = ProcessStatistics.residentBytes
         else { return }
         let data = node.memoryUse.load(ordering: .relaxed)
-        let limit = limits.clientBytesMax(held: total, dataBytes: data, residentBytes: resident)
+        let hasLongWork = node.longWorkCount.load(ordering: .relaxed) > 0
+        let expected = resident + (hasLongWork ? Price.budget.reply : 0)
+        let limit = limits.clientBytesMax(held: total, dataBytes: data, residentBytes: expected)
         evict(node.clientMemory.withLockedValue { $0.shrink(to: limit) }, limit: limit)
     }
 

@@ -7,19 +7,24 @@ import NIOPosix
 enum Background {
     /// Not the shared pool: a group would wait there for the password checks of strangers. One
     /// thread more than the reactors' long reads can take, for the commands that groups wait for.
-    private static let threads: NIOThreadPool = {
-        let pool = NIOThreadPool(numberOfThreads: HostLimits().cores + 1)
+    private static let threads = pool(of: HostLimits().cores + 1)
+    private static let serialThread = pool(of: 1)
+
+    private static func pool(of count: Int) -> NIOThreadPool {
+        let pool = NIOThreadPool(numberOfThreads: count)
         pool.start()
         return pool
-    }()
+    }
 
     /// Runs `work` on another thread, and then `finish` on `loop`, which must be the current one.
     static func run<Value: Sendable>(
         on loop: any EventLoop,
+        serially: Bool = false,
         _ work: @escaping @Sendable () -> Value,
         then finish: @escaping (Value) -> Void
     ) {
-        threads.runIfActive(eventLoop: loop, work).assumeIsolated().whenSuccess(finish)
+        let pool = serially ? serialThread : threads
+        pool.runIfActive(eventLoop: loop, work).assumeIsolated().whenSuccess(finish)
     }
 
     /// Replaces a value, and frees the old one on another thread: a million elements take 20 ms.

@@ -47,6 +47,8 @@ final class NodeContext: Sendable {
     /// The sums of `Replica.memoryUse` over all groups.
     let memoryUse = Atomic(0)
     let backlog = Atomic(0)
+    /// The long reads and long commands that run, or wait for a thread.
+    let longWorkCount = Atomic(0)
     /// Whether a reactor has seen writes wait for a snapshot, since `Housekeeper` last asked.
     let wasSlowed = Atomic(false)
     /// See `allocator_unused_bytes`.

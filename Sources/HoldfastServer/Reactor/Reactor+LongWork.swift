@@ -3,6 +3,9 @@
 //
 // A reactor runs one long read at a time. A read takes its copy only when it starts: all entries
 // applied since it was allowed are committed, so the state can only be newer.
+//
+// Each long read or command can copy about 100 MiB. If the machine has no room for two of them, a
+// node runs one at a time. If it has no room for one, reads first wait for some.
 
 import Bytes
 import ClusterConfig
@@ -15,6 +18,7 @@ import RaftCore
 import Replica
 import Requests
 import StateMachine
+import Synchronization
 
 /// The long reads that wait for their turn.
 struct LongReads {
@@ -67,16 +71,39 @@ extension Reactor {
         // Give the clients time to take the replies that are waiting.
         guard !areClientsShortOfMemory || ticks - longReads.lastEndTick >= Limits.longReadPauseTicks
         else { return }
-        while !longReads.isRunning, !isStopped, let read = longReads.waiting.popFirst() {
+        while !longReads.isRunning, !isStopped, let read = longReads.waiting.first {
+            let isDue = ticks - read.tick >= min(Limits.longReadRoomTicks, timing.parkingTicks)
+            guard isDue || longWorkRoom > 0 else { return }
+            longReads.waiting.removeFirst()
             let isGone = read.target.reactor == index && view.clients[read.target.connection] == nil
             guard !isGone, let work = read.start() else { continue }
             longReads.isRunning = true
-            Background.run(on: loop, work) { [self] reply in
+            runLong(work) { [self] reply in
                 longReads.isRunning = false
                 longReads.lastEndTick = ticks
                 send(reply, to: read.target)
                 continueLongReads()
             }
+        }
+    }
+
+    /// How many more of the largest reads or commands fit into the machine.
+    private var longWorkRoom: Int {
+        limits.longWorkRoom(
+            dataBytes: node.memoryUse.load(ordering: .relaxed),
+            residentBytes: ProcessStatistics.residentBytes ?? 0
+        ) - node.longWorkCount.load(ordering: .relaxed)
+    }
+
+    private func runLong<Value: Sendable>(
+        _ work: @escaping @Sendable () -> Value,
+        then finish: @escaping (Value) -> Void
+    ) {
+        let isShort = longWorkRoom < 2
+        node.longWorkCount.add(1, ordering: .relaxed)
+        Background.run(on: loop, serially: isShort, work) { [node] in
+            node.longWorkCount.subtract(1, ordering: .relaxed)
+            finish($0)
         }
     }
 
@@ -91,7 +118,7 @@ extension Reactor {
     func run(_ command: LongCommand, of group: LocalGroup) {
         // In a box, so that no closure keeps the old state alive, and frees it in the loop.
         let box = NIOLockedValueBox<LongCommand?>(command)
-        Background.run(on: loop, { box.withLockedValue { $0?.run() } }) { [self] _ in
+        runLong({ box.withLockedValue { $0?.run() } }) { [self] _ in
             box.withLockedValue { command in
                 if var finished = command.take() {
                     group.replica.finished(&finished)

@@ -280,8 +280,8 @@ package final class Dispatcher {
 
     private func end(_ step: RequestStep, of request: ClientRequest, with reply: RESPValue) {
         step.ticket = nil
-        if step.place != .here { request.hasForwardedReply = true }
-        request.isReplyShared = !request.hasForwardedReply
+        if step.place != .here || step.operation.action.hasManyCommands { request.hasCopies = true }
+        request.isReplyShared = !request.hasCopies
         if request.step.take() == nil { forked[step.target.step] = nil }
         guard let plan = request.plan else { return answer(request, with: reply) }
         perform(plan.next(after: reply, toStep: step.target.step), for: request)

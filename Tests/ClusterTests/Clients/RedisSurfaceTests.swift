@@ -69,6 +69,22 @@ struct RedisSurfaceTests {
         }
     }
 
+    @Test("the copies in the reply to a transaction count at once as the client's memory")
+    func copiedReply() async throws {
+        try await TestCluster.with(nodeCount: 1) { cluster in
+            let client = try await connect(cluster, "n1", database: 1)
+            let other = try await connect(cluster, "n1", database: 1)
+            let value = String(repeating: "v", count: 60_000)
+            try await cluster.wait { ask(client, "SET", "big", value) == "+OK" }
+            let reads = String(repeating: "GETRANGE big 1 25000\r\n", count: 1_000)
+            client.send("MULTI\r\n\(reads)EXEC\r\n")
+            try #require((0..<1_002).map { _ in client.line() }.last == "*1000")
+            other.send(command: ["INFO", "memory"])
+            let line = try #require(other.text()?.firstMatch(of: /mem_clients_normal:(\d+)/))
+            #expect(Int(line.1) ?? 0 >= 25_000_000)
+        }
+    }
+
     @Test("thousands of subscriptions in one command are confirmed in order, and get messages")
     func manySubscriptions() async throws {
         try await TestCluster.with(nodeCount: 1) { cluster in
