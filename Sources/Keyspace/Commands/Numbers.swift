@@ -40,26 +40,26 @@ struct DecimalNumber {
         if sign < 0 || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
         isInfinite = rest.withUnsafeBytes { $0.equals("INF") || $0.equals("INFINITY") }
         guard !isInfinite else { return }
-        let parts = rest.split(maxSplits: 1, omittingEmptySubsequences: false) {
-            $0 | 0x20 == UInt8(ascii: "e")
-        }
-        let halves = parts[0].split(
-            separator: UInt8(ascii: "."),
-            maxSplits: 1,
-            omittingEmptySubsequences: false
-        )
-        guard let power = parts.count == 2 ? Int16(String(decoding: parts[1], as: UTF8.self)) : 0,
-            !halves.joined().isEmpty
-        else { return nil }
-        exponent = Int(power) - (halves.count == 2 ? halves[1].count : 0)
-        for byte in halves.joined() {
-            guard 0x30...0x39 ~= byte else { return nil }
-            if digits.magnitude < Self.digitsMax {
+        // One plain loop: the price of a command allows three nanoseconds for each digit.
+        var (hasDigit, hasPoint, isFull) = (false, false, false)
+        for (offset, byte) in rest.enumerated() {
+            if byte &- 0x30 < 10 {
+                hasDigit = true
+                exponent += (isFull ? 1 : 0) - (hasPoint ? 1 : 0)
+                guard !isFull else { continue }
                 digits = 10 * digits + sign * Int128(byte - 0x30)
+                isFull = digits.magnitude >= Self.digitsMax
+            } else if byte == UInt8(ascii: "."), !hasPoint {
+                hasPoint = true
             } else {
-                exponent += 1
+                guard byte | 0x20 == UInt8(ascii: "e"),
+                    let power = Int16(String(decoding: rest.dropFirst(offset + 1), as: UTF8.self))
+                else { return nil }
+                exponent += Int(power)
+                break
             }
         }
+        guard hasDigit else { return nil }
         if digits == 0 { exponent = 0 }
         guard abs(exponent + String(digits.magnitude).count - 1) <= Self.exponentMax else {
             return nil
