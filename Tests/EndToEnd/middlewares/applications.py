@@ -123,7 +123,7 @@ APPLICATIONS = {
     "django": Application(python("django_app"), ["Django"], recipe=("Python", "Django")),
     "django-redis": Application(python("django_app"), ["Sentinel"], page="failover", rule_heading="Django"),
     "flask": Application(python("flask_app"), ["Flask-Session"], recipe=("Python", "Flask")),
-    "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"]),
+    "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"], recipe=("Python", "Flask")),
     "pyramid": Application(python("pyramid_app"), ["Pyramid"]),
     "cherrypy": Application(python("cherrypy_app"), ["CherryPy"], has_lock=True),
     "phpredis": Application(php("phpredis.php"), ["PHP", "phpredis"]),

@@ -47,6 +47,7 @@ def log_out_everywhere(port: int, folder: pathlib.Path) -> str:
     laptop.request(laptop.slow_path)
     laptop.count()
     phone.request(f"/tracked_login?{name}")
+    expect(is_valid(phone), "the device that has logged out everywhere cannot log in again")
     with laptop.held_request(folder):
         phone.request("/everywhere")
     return "undone" if is_valid(laptop) else "holds"

@@ -20,8 +20,8 @@
 #
 #   replay     the replays
 #   race       a slow request saves its session after the logout: on a redis-server, on three nodes, and with the leader
-#              killed between logout and save. Then the same browser logs in again. django, flask and express also
-#              run docs/guides/log-out-everywhere.md, with the slow request on another device.
+#              killed between logout and save. Then the same browser logs in again. django, flask, flask-login and
+#              express also run docs/guides/log-out-everywhere.md, with the slow request on another device.
 #   crashes    each node is killed and restarted in turn under twelve users per application, and then frozen for ten seconds
 #              while half of them log out. No other user may be logged out, and no acknowledged update or logout undone.
 #   spread     the replays and the race on four nodes with three replicas and a spread database

@@ -37,7 +37,7 @@ def logout(request: HttpRequest) -> HttpResponse:
 
 def tracked_login(request: HttpRequest) -> HttpResponse:
     response = login(request)
-    guide["track_session"](request.session["user"], request.session)
+    guide["track_session"](request.session["user"], request.session, is_login=True)
     return response
 
 

@@ -39,8 +39,8 @@ def logout() -> str:
 
 @application.route("/tracked_login")
 def tracked_login() -> str:
-    token = login()
-    settings["track_session"](session["user"], session)
+    token = application.view_functions["login"]()
+    settings["track_session"](session["user"], session, is_login=True)
     return token
 
 
@@ -55,4 +55,4 @@ def new_id() -> str:
 @application.route("/everywhere")
 def everywhere() -> str:
     settings["log_out_everywhere"](session["user"])
-    return logout()
+    return application.view_functions["logout"]()
