@@ -199,7 +199,7 @@ extension Policy {
                 idle.map { Self.text(touchInterval(idle: $0)) }
                 ?? "\(Self.text(touchEvery)) (at most a quarter of its idle timeout)"
             lines.append(
-                "  has its use logged once in \(interval); its idle timeout is that inexact"
+                "  has its use logged once in \(interval); it can end late by as much, never early"
             )
         }
         let scope = countsOwnSessions ? "of this policy" : "of any policy"

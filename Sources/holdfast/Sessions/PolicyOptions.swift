@@ -13,7 +13,8 @@ struct PolicyOptions: ParsableArguments {
     @Option(
         help: """
             Log the use of a session only this often; it can outlive --idle by as long. Acts as at \
-            most a quarter of --idle, and at least a sixteenth or a minute.
+            most a quarter of --idle, and at least the shorter of a sixteenth and a minute. \
+            'policy explain' shows the result.
             """
     )
     var touch: Seconds?

@@ -112,7 +112,8 @@ struct SessionKeysList: AsyncParsableCommand {
         }
         for rule in rules where !options.json {
             guard let warning = rule.text("warning") else { continue }
-            reportError("warning: the rule '\(rule.shown("prefix"))' \(warning)")
+            let name = "'\(rule.shown("prefix"))' of database \(rule.shown("database"))"
+            reportError("warning: the rule \(name) \(warning)")
         }
         for rule in rules where !rule.isComplete {
             reportError(
