@@ -156,7 +156,7 @@ struct SteadyClockTests {
         group.write(login(1, life: .seconds(15)), at: leader)
         for (seconds, isValid) in [(15, true), (2, false)] as [(UInt64, Bool)] {
             group.advance(by: .seconds(seconds))
-            group.tickAll()
+            group.tickAll(count: 2)
             #expect((group[leader].machine.status(1) == .valid) == isValid)
         }
     }
