@@ -86,8 +86,11 @@ build_tests() {
 
 LEVELS=$ROOT/Tests/ClusterTests/levels.txt
 
-# cluster_tests PATTERN: prints the filter for the cluster tests of the proofs whose names match.
-cluster_tests() { awk -v name="^($1)$" '!/^#/ && $2 ~ name { print "^ClusterTests[.]" $1 }' "$LEVELS" | paste -sd '|'; }
+# cluster_tests PATTERN: prints the filter for the cluster tests of the proofs whose names match. It also matches
+# a whole suite's own name: else the runner checks the programs of a suite whose tests are all skipped.
+cluster_tests() {
+    awk -v name="^($1)$" '!/^#/ && $2 ~ name { sub("/$", "(/|$)", $1); print "^ClusterTests[.]" $1 }' "$LEVELS" | paste -sd '|'
+}
 
 # build_release ARGUMENTS OF swift build: the programs contain the Swift runtime, so they run on machines without Swift.
 # They do not check whether accesses to a variable overlap, which tests do: that saves 5 % of the processor time.
