@@ -1,5 +1,5 @@
 """Flask with Flask-Session. See users.py for the paths."""
-# mypy: disable-error-code="import"
+# mypy: disable-error-code="import,attr-defined"
 import runpy
 
 from flask import Flask, request, session
