@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+import background
 from harness import say
 from load import Figures
 from resp import Connection
@@ -131,4 +132,8 @@ def measure(options: argparse.Namespace, loads: tuple[str, ...] = (*MIXES, "sess
                 found = measure_one(options, load, name)
                 cases.append(dict(found, load=load, server=name))
                 lines.append(f"{load:<12}{name:<12}" + "".join(f"{found[figure]:>14,}" for figure in COLUMNS))
-    return {"real": cases}, [*lines, "CPU time of all servers, and bytes: for each page or validation at the usual rate"]
+    lines.append("CPU time of all servers, and bytes: for each page or validation at the usual rate")
+    if not re.search(options.match or "", "background"):
+        return {"real": cases}, lines
+    costs = background.measure(options)
+    return {"real": cases, "background": costs}, lines + background.lines(costs)
