@@ -187,8 +187,7 @@ struct TouchTests {
         expectEqualMachines(&group)
     }
 
-    /// For docs/reference/performance.md. The worst case: no two sessions share a turn, so each
-    /// touch is an entry of its own.
+    /// The worst case: no two sessions share a turn, so each touch is an entry of its own.
     @Test(.slow)
     func mostValidatesOfSessionsInUseWriteNothing() {
         var group = Group()
