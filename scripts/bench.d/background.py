@@ -1,11 +1,13 @@
 """What a cluster costs besides its requests: the syncs for keys that expire, and reactors that are idle."""
 import argparse
 import re
+import statistics
 import time
 
+from growth import core_percents
 from harness import expect, say
 from resp import Connection
-from servers import Cluster, Usage, running
+from servers import Cluster, running
 
 SECONDS, EXPIRY_RATE = 10, 500
 # Time to store the keys before the first expires.
@@ -32,13 +34,6 @@ def syncs_a_second(cluster: Cluster) -> float:
     return (count_syncs(connection) - before) / SECONDS
 
 
-def idle_percent(cluster: Cluster) -> float:
-    """Of one core, for a node on average."""
-    before = sum(Usage(process).seconds for process in cluster.processes)
-    time.sleep(SECONDS)
-    return float(100 * (sum(Usage(process).seconds for process in cluster.processes) - before) / SECONDS / 3)
-
-
 def measure(options: argparse.Namespace) -> dict[str, float]:
     found = {}
     for reactors in 1, 16:
@@ -46,7 +41,8 @@ def measure(options: argparse.Namespace) -> dict[str, float]:
         text = options.together.replace("reactors: 1", f"reactors: {reactors}")
         with running(Cluster(options.binaries, options.work, f"idle-{reactors}", text)) as cluster:
             cluster.start().wait_until_balanced()
-            found[f"idle-percent-{reactors}"] = round(idle_percent(cluster), 2)
+            idle = core_percents(cluster, lambda: time.sleep(SECONDS))
+            found[f"idle-percent-{reactors}"] = round(statistics.mean(idle), 2)
             if reactors == 1:
                 found["expiry-syncs"] = syncs_a_second(cluster)
     return found

@@ -19,21 +19,22 @@ def configuration(nodes: int, groups: int) -> str:
     return "  - name:".join([head.replace("database-0: together", "database-0: spread"), *entries[:nodes]])
 
 
-def busiest(cluster: Cluster, work: Any) -> float:
-    """Returns the most processor time that a node has used during `work`, in percent of one core."""
+def core_percents(cluster: Cluster, work: Any) -> list[float]:
+    """Returns the processor time that each node has used during `work`, in percent of one core."""
     before, began = [Usage(process) for process in cluster.processes], time.monotonic()
     work()
     used = [Usage(process).seconds - earlier.seconds for process, earlier in zip(cluster.processes, before, strict=True)]
-    return float(100 * max(used) / (time.monotonic() - began))
+    elapsed = time.monotonic() - began
+    return [100 * seconds / elapsed for seconds in used]
 
 
 def measure_shape(options: argparse.Namespace, nodes: int, groups: int) -> dict[str, float]:
     say(f"{nodes} nodes, {groups} groups ...")
     with running(Cluster(options.binaries, options.work, f"{nodes}-{groups}", configuration(nodes, groups))) as cluster:
         cluster.start().wait_until_leaders_stay()
-        idle = busiest(cluster, lambda: time.sleep(IDLE_SECONDS))
+        idle = max(core_percents(cluster, lambda: time.sleep(IDLE_SECONDS)))
         empty = max(map(resident, cluster.processes))
-        loaded = busiest(cluster, lambda: cluster.load("--writes", 20, "--seconds", SECONDS, "--rate", RATE))
+        loaded = max(core_percents(cluster, lambda: cluster.load("--writes", 20, "--seconds", SECONDS, "--rate", RATE)))
         found = cluster.load("--writes", 20, "--seconds", SECONDS // 2)
     highest = found["reads"]["perSecond"] + found["writes"]["perSecond"]
     return {"nodes": nodes, "groups": groups, "emptyMiB": empty >> 20, "idle": idle, "loaded": loaded, "highest": highest}
