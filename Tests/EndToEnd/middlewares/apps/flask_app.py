@@ -1,5 +1,5 @@
 """Flask with Flask-Session. See users.py for the paths."""
-# mypy: disable-error-code="import,attr-defined"
+# mypy: disable-error-code="import"
 import runpy
 
 from flask import Flask, request, session
@@ -18,7 +18,7 @@ def form() -> str:
 @application.route("/login")
 def login() -> str:
     session.update(user=request.query_string.decode(), count=0)
-    application.session_interface.regenerate(session)
+    application.session_interface.regenerate(session)  # type: ignore[attr-defined]
     return session.get("token", "")
 
 
@@ -47,7 +47,7 @@ def tracked_login() -> str:
 @application.route("/new_id")
 def new_id() -> str:
     pass_gate()
-    application.session_interface.regenerate(session)
+    application.session_interface.regenerate(session)  # type: ignore[attr-defined]
     settings["track_session"](session["user"], session)
     return ""
 
