@@ -45,6 +45,10 @@ package enum Limits {
     static let overdraftBytes = 1024 * 1024 + 64 * 1024
     /// Logins, logouts and the scripts of middlewares are no larger.
     static let smallWriteBytes = 4 * 1024
+    /// Maximum ticks for which a committed entry waits for memory: enough for two large snapshots.
+    static let entryRoomTicks = 600
+    /// Ticks until memory that was given up has left the process: other threads free it.
+    static let shrinkingTicks = 10
 
     // MARK: Log entries
 

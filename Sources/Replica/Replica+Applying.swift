@@ -17,21 +17,27 @@ package import StateMachine
 /// An entry whose commands are being applied.
 struct EntryInProgress: Sendable {
     let position: LogPosition
+    let time: MachineTime
     let commands: [Command]
     let waiters: Waiters
     /// Whether its messages go to subscribers.
     let publishes: Bool
+    var room = EntryRoom()
+    /// Whether it has changed the state. Until then it waits for its room.
+    var hasBegun = false
     /// The number of the next command.
     var next = 0
     /// Whether that command is running as a `LongCommand`.
     var isWaiting = false
     /// Its outcome, once it has run.
     var longOutcome: Outcome?
+
+    var waitsForRoom: Bool { !hasBegun && room.hasWaited }
 }
 
 extension Replica {
     /// Whether the state is exactly that after `applied`, with no part of the next entry.
-    package var isBetweenEntries: Bool { currentEntry == nil }
+    package var isBetweenEntries: Bool { currentEntry?.hasBegun != true }
 
     /// Returns the users if the whole log were committed. Decodes all entries that are not applied.
     package func loggedUsers() -> [User] {
@@ -50,11 +56,12 @@ extension Replica {
             // A resumed entry is the turn's last, or a snapshot might never find the gap it needs.
             applyBudget = currentEntry == nil ? applyBudget - 1 : 0
             let entry = raft.log[applied.next]
-            if currentEntry == nil { onApply?(.entry(entry.position)) }
+            if isBetweenEntries { onApply?(.entry(entry.position)) }
             var commands = 1
-            if var current = currentEntry.take() ?? begin(entry, &effects) {
+            if var current = currentEntry.take() ?? decode(entry, &effects) {
                 commands = current.commands.count
-                guard applyCommands(of: &current, &effects) else { return currentEntry = current }
+                guard current.hasBegun || begin(&current), applyCommands(of: &current, &effects)
+                else { return currentEntry = current }
                 resumeValidations(of: current.waiters, &effects)
             } else if isStopped {
                 return
@@ -72,8 +79,10 @@ extension Replica {
     ///
     /// Stops the replica if this release cannot apply the entry. If it skipped the entry instead,
     /// it would diverge from the replicas that can.
-    private mutating func begin(_ entry: Entry, _ effects: inout ReplicaEffects) -> EntryInProgress?
-    {
+    private mutating func decode(
+        _ entry: Entry,
+        _ effects: inout ReplicaEffects
+    ) -> EntryInProgress? {
         // If this node's own proposal for this index lost to another leader's entry, the proposal
         // can never commit. Answer its requests with `.noLeader`: not executed, safe to retry.
         let waiters = proposals.takeWaiters(
@@ -93,11 +102,29 @@ extension Replica {
             stop(.undecodableEntry(group, entry.position))
         }
         guard !isStopped else { return nil }
-        let publishes = publishesSince.map { decoded.time >= $0 } ?? false
-        if publishes { machine.publications = [] }
+        return EntryInProgress(
+            position: entry.position,
+            time: decoded.time,
+            commands: commands,
+            waiters: waiters,
+            publishes: publishesSince.map { decoded.time >= $0 } ?? false
+        )
+    }
+
+    /// Does the work of an entry before its commands. Returns `false` if it has no room yet.
+    private mutating func begin(_ entry: inout EntryInProgress) -> Bool {
+        let commands = entry.commands
+        if let limit = memoryLimit, let long = tuning.stepsPerCommandMax,
+            !entry.room.admits(commands, longSteps: long, limit: limit, at: ticks, in: machine)
+        {
+            onApply?(.paused)
+            return false
+        }
+        entry.hasBegun = true
+        if entry.publishes { machine.publications = [] }
         // Advance the state machine's clock to the entry's timestamp.
         machine.beginEntry(
-            at: decoded.time,
+            at: entry.time,
             commandCount: commands.count,
             index: entry.position.index.rawValue
         )
@@ -105,12 +132,7 @@ extension Replica {
         applyBudget -= max(0, commands.count - 1)
         // Prefetch the keys and sessions that the commands use, so that cache misses overlap.
         if commands.count >= StateMachine.prefetchCountMin { machine.prefetch(for: commands) }
-        return EntryInProgress(
-            position: entry.position,
-            commands: commands,
-            waiters: waiters,
-            publishes: publishes
-        )
+        return true
     }
 
     /// Gives up the rest of an entry whose state is being replaced.

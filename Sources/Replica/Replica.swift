@@ -327,7 +327,8 @@ package struct Replica: Sendable {
     }
 
     @inline(never) private var isUnfinished: Bool {
-        applied < committed && hasState && currentEntry?.isWaiting != true || proposals.hasQueued
+        let isWaiting = currentEntry?.isWaiting == true || currentEntry?.waitsForRoom == true
+        return applied < committed && hasState && !isWaiting || proposals.hasQueued
             || barriers.hasQueued || relief.isSearching || !machine.keyspace.isSettled
     }
 

@@ -129,10 +129,10 @@ extension ServerLimits {
         max(clientBytesKept, held + machineBytes(for: dataBytes) / 8 * 7 - residentBytes)
     }
 
-    /// Returns how many of the largest reads or commands fit into that machine.
-    func longWorkRoom(dataBytes: Int, residentBytes: Int) -> Int {
+    /// Returns how much the process may grow in that machine.
+    func machineRoom(dataBytes: Int, residentBytes: Int) -> Int {
         guard memoryBytesMax > 0 else { return .max }
-        return (machineBytes(for: dataBytes) - residentBytes) / Price.budget.reply
+        return machineBytes(for: dataBytes) - residentBytes
     }
 
     private func machineBytes(for dataBytes: Int) -> Int {

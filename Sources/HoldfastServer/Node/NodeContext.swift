@@ -47,6 +47,10 @@ final class NodeContext: Sendable {
     /// The sums of `Replica.memoryUse` over all groups.
     let memoryUse = Atomic(0)
     let backlog = Atomic(0)
+    /// See `MemoryLimit.freeableBytes`.
+    let freeableBytes = Atomic(0)
+    /// The size of the process at the last tick, or after long work. 0 without a limit on memory.
+    let residentBytes = Atomic(0)
     /// The long reads and long commands that run, or wait for a thread.
     let longWorkCount = Atomic(0)
     /// Whether a reactor has seen writes wait for a snapshot, since `Housekeeper` last asked.

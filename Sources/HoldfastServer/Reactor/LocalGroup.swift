@@ -30,8 +30,9 @@ final class LocalGroup {
     var isDropping = false
     /// The group's part in `NodeContext.memoryUse`.
     var countedBytes = 0
-    /// Its part in `NodeContext.backlog`.
+    /// Its parts in `NodeContext.backlog` and `freeableBytes`.
     var countedBacklog = 0
+    var countedFreeable = 0
     /// Its parts in `NodeContext.applicationMemory`.
     var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)
     /// What its other members store of each application outside it, as of their last notices.

@@ -73,7 +73,7 @@ extension Reactor {
         else { return }
         while !longReads.isRunning, !isStopped, let read = longReads.waiting.first {
             let isDue = ticks - read.tick >= min(Limits.longReadRoomTicks, timing.parkingTicks)
-            guard isDue || longWorkRoom > 0 else { return }
+            guard isDue || machineRoom >= Price.budget.reply else { return }
             longReads.waiting.removeFirst()
             let isGone = read.target.reactor == index && view.clients[read.target.connection] == nil
             guard !isGone, let work = read.start() else { continue }
@@ -87,21 +87,14 @@ extension Reactor {
         }
     }
 
-    /// How many more of the largest reads or commands fit into the machine.
-    private var longWorkRoom: Int {
-        limits.longWorkRoom(
-            dataBytes: node.memoryUse.load(ordering: .relaxed),
-            residentBytes: ProcessStatistics.residentBytes ?? 0
-        ) - node.longWorkCount.load(ordering: .relaxed)
-    }
-
     private func runLong<Value: Sendable>(
         _ work: @escaping @Sendable () -> Value,
         then finish: @escaping (Value) -> Void
     ) {
-        let isShort = longWorkRoom < 2
+        let isShort = machineRoom < 2 * Price.budget.reply
         node.longWorkCount.add(1, ordering: .relaxed)
-        Background.run(on: loop, serially: isShort, work) { [node] in
+        Background.run(on: loop, serially: isShort, work) { [self] in
+            measureProcess()
             node.longWorkCount.subtract(1, ordering: .relaxed)
             finish($0)
         }

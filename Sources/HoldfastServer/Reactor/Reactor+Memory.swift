@@ -3,6 +3,7 @@
 // applications.
 
 import ClusterConfig
+import Keyspace
 import NIOConcurrencyHelpers
 import RaftCore
 import Replica
@@ -20,11 +21,26 @@ extension Reactor {
             isReachedElsewhere: group.hasFullVoter
         )
         limit.logRoom = logRoom
-        limit.isMachineFull = isMachineFull
+        limit.machineRoom = machineRoom - LogBudget.machineBytes(forLimit: limit.bytes) / 16
+        limit.freeableBytes = node.freeableBytes.load(ordering: .relaxed)
         return limit
     }
 
     private var logRoom: LogRoom { logBudget.room(backlog: node.backlog.load(ordering: .relaxed)) }
+
+    /// How much the process may grow. Each long read or command that runs may yet copy much.
+    var machineRoom: Int {
+        limits.machineRoom(
+            dataBytes: node.memoryUse.load(ordering: .relaxed),
+            residentBytes: node.residentBytes.load(ordering: .relaxed)
+                + node.longWorkCount.load(ordering: .relaxed) * Price.budget.reply
+        )
+    }
+
+    func measureProcess() {
+        guard limits.memoryBytesMax > 0, let bytes = ProcessStatistics.residentBytes else { return }
+        node.residentBytes.store(bytes, ordering: .relaxed)
+    }
 
     /// Follows the progress of the snapshots, and defragments. Called each tick.
     func tickMemory() {
@@ -37,12 +53,10 @@ extension Reactor {
             backlog: node.backlog.load(ordering: .relaxed),
             unwritten: node.snapshots.unwrittenBytes
         )
-        isMachineFull =
-            logRoom.isUsedUp
-            && ProcessStatistics.residentBytes ?? 0 > LogBudget.machineBytes(
-                forLimit: limits.memoryBytesMax
-            ) / 16 * 15
-        if index == 0 { node.snapshots.isHurried.store(logRoom.isTight, ordering: .relaxed) }
+        if index == 0 {
+            measureProcess()
+            node.snapshots.isHurried.store(logRoom.isTight, ordering: .relaxed)
+        }
         if groups.contains(where: { $0?.replica.inspect { $0.isSlowed } == true }) {
             node.wasSlowed.store(true, ordering: .relaxed)
         }
@@ -113,7 +127,7 @@ extension Reactor {
 
     func countMemory(of group: LocalGroup) {
         if !view.quotas.isEmpty { countQuotas(of: group) }
-        let (bytes, backlog) = group.replica.inspect { $0.memoryUse }
+        let (bytes, backlog, freeable) = group.replica.inspect { $0.memoryUse }
         if bytes != group.countedBytes {
             node.memoryUse.add(bytes - group.countedBytes, ordering: .relaxed)
             group.countedBytes = bytes
@@ -121,6 +135,10 @@ extension Reactor {
         if backlog != group.countedBacklog {
             node.backlog.add(backlog - group.countedBacklog, ordering: .relaxed)
             group.countedBacklog = backlog
+        }
+        if freeable != group.countedFreeable {
+            node.freeableBytes.add(freeable - group.countedFreeable, ordering: .relaxed)
+            group.countedFreeable = freeable
         }
     }
 }

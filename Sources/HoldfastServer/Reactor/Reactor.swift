@@ -72,8 +72,6 @@ final class Reactor: @unchecked Sendable {
     var scriptBrake = ScriptBrake()
     var messages = DeliveryQueue()
     var logBudget = LogBudget()
-    /// See `MemoryLimit.isMachineFull`.
-    var isMachineFull = false
     var defragmenter = Defragmenter()
     var longReads = LongReads()
     let topicChanges = TopicChanges()

@@ -75,6 +75,9 @@ package enum Steps {
     /// The same for a read. It is lower, because a client can have many replies waiting.
     package static let readInTurn = 8 * 1024 * 1024
 
+    /// The most memory that so much work copies.
+    package static func copiedBytes(_ steps: Int) -> Int { steps / storedByte }
+
     /// The work that any request with these arguments takes.
     package static func request(arguments: Int, bytes: Int) -> Int {
         command + arguments * argument + bytes * requestByte

@@ -13,18 +13,21 @@ extension Replica {
     }
 
     /// The memory of the state, and the group's part of the backlog (`LogBudget`). Both include the
-    /// writes that this node has proposed and not yet applied.
-    package var memoryUse: (data: Int, backlog: Int) {
+    /// writes that this node has proposed and not yet applied; `freeable` is the backlog without.
+    package var memoryUse: (data: Int, backlog: Int, freeable: Int) {
         let reserved = memoryLimit == nil ? Reservation() : reserved
-        let pinned = machine.keyspace.records.pinned.bytes
+        let freeable = snapshots.heldLogBytes(at: applied) + machine.keyspace.records.pinned.bytes
         return (
             (releasedBytes ?? machine.memoryBytes) + reserved.bytes,
-            snapshots.heldLogBytes(at: applied) + pinned + reserved.backlog
+            freeable + reserved.backlog + (currentEntry?.room.backlog ?? 0), freeable
         )
     }
 
     /// Whether writes wait for a snapshot.
-    package var isSlowed: Bool { proposals.pause == .snapshot && proposals.waiting.count > 0 }
+    package var isSlowed: Bool {
+        proposals.pause == .snapshot && proposals.waiting.count > 0
+            || currentEntry?.waitsForRoom == true
+    }
 
     /// See `RecordTable.relocate`.
     package mutating func relocate(
@@ -46,7 +49,7 @@ extension Replica {
         // If the others cannot commit without this node, it continues while its machine has memory.
         // It finds that out by pausing for two ticks in twenty.
         let isDispensable = append.commit > raft.log.last.index || ticks % 20 < 2
-        return (isDispensable || memoryLimit?.isMachineFull == true)
+        return (isDispensable || memoryLimit?.machineRoom ?? 0 < 0)
             && append.entries.contains { $0.payloadBytes > 0 }
     }
 

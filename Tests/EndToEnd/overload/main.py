@@ -142,6 +142,37 @@ def try_crowds(nodes: Nodes) -> None:
     nodes.check("a pipeline of copies")
 
 
+def try_rewrites(nodes: Nodes, seconds: int) -> None:
+    """The largest transaction copies half of a full store, while saves keep the log full."""
+    generator, keys, end = random.Random(0), range(14_000), float("inf")
+    large = [b"large%d" % number for number in range(30)]
+
+    def saves(start: int) -> bytes:
+        # The allocator rounds this size up by nearly a quarter.
+        return b"".join(encode(b"SET", b"k%d" % number, generator.randbytes(8300)) for number in keys[start:start + 250])
+
+    def save(port: int) -> None:
+        while time.monotonic() < end:
+            ask(port, DATABASE + saves(generator.choice(keys)))
+
+    for name in large:
+        must(encode(b"SET", name, generator.randbytes(4 << 20)))
+    for start in keys[::250]:
+        must(saves(start))
+    rewrite = encode(b"MULTI") + b"".join(encode(b"SETRANGE", name, b"0", b"x") for name in large) + encode(b"EXEC")
+    end, done = time.monotonic() + seconds, 0
+    with concurrent.futures.ThreadPoolExecutor(2 * len(PORTS)) as pool:
+        savers = pool.map(save, PORTS * 2)
+        while time.monotonic() < end:
+            done += ask(PORTS[0], DATABASE + rewrite).endswith(b":%d\r\n" % (4 << 20))
+            time.sleep(generator.random() * 2)
+        list(savers)
+    if not done:
+        raise Failed("each rewrite was refused")
+    nodes.check("rewrites beside a full log")
+    print(f"turn {nodes.longest_turn // 1000} ms, {nodes.resident_mib} MiB: {done} rewrites beside a full log", flush=True)
+
+
 def send_random(seed: str, seconds: int, secrets: dict[bytes, bytes]) -> int:
     generator, count, end = random.Random(seed), 0, time.monotonic() + seconds
     while time.monotonic() < end:
@@ -158,6 +189,20 @@ def send_random(seed: str, seconds: int, secrets: dict[bytes, bytes]) -> int:
     return count
 
 
+def try_requests(nodes: Nodes, options: argparse.Namespace) -> None:
+    fill(STATE)
+    nodes.check("filling the memory")
+    try_each(nodes, [line for line in TRIED if str(line).startswith(options.only)])
+    secrets = log_in()
+    if not options.only:
+        try_crowds(nodes)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        clients = [pool.submit(send_random, f"{options.seed}-{each}", options.seconds, secrets) for each in range(4)]
+        count = sum(client.result() for client in clients)
+    nodes.check(f"{count} random requests of seed {options.seed}")
+    print(f"{count} random requests; longest turn {nodes.longest_turn // 1000} ms, {nodes.resident_mib} MiB resident")
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="scripts/prove overload")
     parser.add_argument("binaries", type=pathlib.Path)
@@ -167,20 +212,17 @@ def main() -> int:
     options = parser.parse_args()
     work = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-overload-"))
     try:
-        with running(options.binaries.resolve(), work) as nodes:
-            fill(STATE)
-            nodes.check("filling the memory")
-            try_each(nodes, [line for line in TRIED if str(line).startswith(options.only)])
-            secrets = log_in()
-            if not options.only:
-                try_crowds(nodes)
-            with concurrent.futures.ThreadPoolExecutor() as pool:
-                clients = [pool.submit(send_random, f"{options.seed}-{each}", options.seconds, secrets) for each in range(4)]
-                count = sum(client.result() for client in clients)
-            nodes.check(f"{count} random requests of seed {options.seed}")
-            print(f"{count} random requests; longest turn {nodes.longest_turn // 1000} ms, {nodes.resident_mib} MiB resident")
-            if nodes.problems:
-                raise Failed(f"{len(nodes.problems)} problems, listed above")
+        problems = []
+        if options.only in ("", "rewrites"):
+            with running(options.binaries.resolve(), work / "rewrites") as nodes:
+                try_rewrites(nodes, options.seconds)
+                problems += nodes.problems
+        if options.only != "rewrites":
+            with running(options.binaries.resolve(), work / "requests") as nodes:
+                try_requests(nodes, options)
+                problems += nodes.problems
+        if problems:
+            raise Failed(f"{len(problems)} problems, listed above")
     except (Failed, OSError) as problem:
         print(f"FAILED: {problem}; the logs are in {work}", file=sys.stderr)
         return 1

@@ -33,12 +33,12 @@ struct ClientMemoryTests {
 
     @Test(
         "long work has the room that the process leaves in its machine, in MiB",
-        arguments: [(256, 100, 4), (256, 340, 1), (256, 430, 0), (1024, 1400, 6), (0, 9000, .max)]
+        arguments: [(256, 100, 412), (256, 532, -20), (1024, 1400, 648), (0, 9000, .max >> 20)]
     )
-    func longWorkRoom(limit: Int, resident: Int, room: Int) {
+    func machineRoom(limit: Int, resident: Int, room: Int) {
         var limits = ServerLimits()
         limits.memoryBytesMax = limit << 20
-        #expect(limits.longWorkRoom(dataBytes: 0, residentBytes: resident << 20) == room)
+        #expect(limits.machineRoom(dataBytes: 0, residentBytes: resident << 20) >> 20 == room)
     }
 
     @Test("above the limit the largest client is closed, once")

@@ -131,7 +131,8 @@ struct SlowedWritesTests {
         let followers = group.followers(of: leader)
         group.crash(followers[0])
         group.setLogRoom(-2, at: followers[1])
-        group.turn(followers[1]) { replica, _ in replica.memoryLimit?.isMachineFull = isMachineFull
+        group.turn(followers[1]) { replica, _ in
+            replica.memoryLimit?.machineRoom = isMachineFull ? -1 : 0
         }
         resume()
         group.tickAll(count: 8)
