@@ -47,9 +47,12 @@ extension Replica {
             }
     }
 
-    /// The members that do not support a level, as far as this node knows.
+    /// The members that do not support a level, as far as this node knows. A leader that is being
+    /// removed counts too: it applies entries until its removal is committed.
     private func members(below level: ClusterLevel) -> [NodeID] {
-        raft.membership.members.map(\.id).filter { supportedLevel(of: $0) < level }
+        let ids = raft.membership.members.map(\.id)
+        return (ids.contains(raft.id) ? ids : ids + [raft.id])
+            .filter { supportedLevel(of: $0) < level }
     }
 
     private func supportedLevel(of id: NodeID) -> ClusterLevel {

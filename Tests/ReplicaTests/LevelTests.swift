@@ -219,6 +219,24 @@ struct LevelTests {
         #expect(group.answers.words([token]) == [.levelUnsupported])
     }
 
+    @Test("a leader limits the level until its own removal is committed")
+    func leavingLeader() {
+        var (group, leader) = Self.group()
+        let next = ClusterLevel(rawValue: ClusterLevel.latest.rawValue + 1)
+        Self.greet(&group, leader, [next, next])
+        group.turn(leader) { replica, _ in
+            replica.changeMembership(.remove(leader), ChangeToken(rawValue: 1))
+        }
+        while group[leader].raft.membership.members.count == 3, group.broken == nil {
+            for id in group.ids { group.finishWork(id) }
+            group.deliver(at: 0)
+        }
+        #expect(group[leader].isLeader)
+        let token = group.submit(.write(.raiseLevel(next)), at: leader)
+        group.settle()
+        #expect(group.answers.words([token]) == [.levelUnsupported])
+    }
+
     @Test("the level rises automatically in a new cluster, once all members are connected")
     func newCluster() {
         var group = Group()

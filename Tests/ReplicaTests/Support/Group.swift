@@ -401,7 +401,7 @@ struct Group {
             || !member.again.isEmpty
     }
 
-    private mutating func finishWork(_ id: NodeID) {
+    mutating func finishWork(_ id: NodeID) {
         sync(id)
         work(id)
         let member = members[index(of: id)]
