@@ -261,9 +261,11 @@ final class DiskTrial {
         throw ProcessFailure(description: "not up after \(fault)\n\(try words)")
     }
 
-    /// Returns a value with this number.
+    /// Returns a value with this number. A long one differs throughout from the key's previous
+    /// value: the node would log only the difference, and reach no checkpoint.
     private func value(_ number: Int) -> String {
-        phase == .checkpoint ? "\(number) " + TestCluster.filling : "\(number) "
+        let count = phase == .checkpoint ? TestCluster.filling.utf8.count : 0
+        return "\(number) " + String(repeating: "\(number % 10)", count: count)
     }
 
     /// Continues to write until so many values are written.
