@@ -92,16 +92,20 @@ struct BenchTests {
     func sessions() async throws {
         try await TestCluster.with(settings: ["transport: {peers: tls}"]) { cluster in
             for options in ["", "--standalone"] {
-                let load = "--clients 7 --pipeline 8 --keys 700 --seconds 3 \(options)"
-                let (report, hasSucceeded) = try benchSessions(load, on: cluster)
-                for requests in [report.logins, report.touches, report.refreshes, report.logouts] {
-                    #expect(requests.count > 0)
+                var fewest = 0
+                // A slow host needs longer to reach the rare kinds.
+                for seconds in [3, 9, 27] where fewest == 0 {
+                    let load = "--clients 7 --pipeline 8 --keys 700 --seconds \(seconds) \(options)"
+                    let (report, hasSucceeded) = try benchSessions(load, on: cluster)
+                    let kinds = [report.logins, report.touches, report.refreshes, report.logouts]
+                    fewest = kinds.map(\.count).min() ?? 0
+                    #expect(fewest == 0 || report.validations.count > report.logins.count)
+                    #expect(report.wrongReplies == 0)
+                    // On a slow host, a group may change its leader meanwhile.
+                    #expect(Set(report.errors.keys).isSubset(of: ["UNAVAILABLE"]))
+                    #expect(hasSucceeded || !report.errors.isEmpty)
                 }
-                #expect(report.validations.count > report.logins.count)
-                #expect(report.wrongReplies == 0)
-                // On a slow host, a group may change its leader meanwhile.
-                #expect(Set(report.errors.keys).isSubset(of: ["UNAVAILABLE"]))
-                #expect(hasSucceeded || !report.errors.isEmpty)
+                #expect(fewest > 0)
             }
         }
     }
