@@ -82,8 +82,8 @@ def skip_command(cluster: Cluster, sample: str, setting: str, check: str) -> Non
     writes = [["SETRANGE", f"large-{n}", "1048575", "x"] for n in range(2000)]
     try:
         cluster.client.ask_all(cluster.host, [["MULTI"], *writes, ["EXEC"]])
-    except OSError:
-        wait(lambda: any(node.process.poll() for node in cluster.nodes), "a node dies")
+    except OSError as error:
+        wait(lambda: any(node.process.poll() for node in cluster.nodes), f"a node dies after '{error}'")
     cluster.stop(*cluster.nodes, by=signal.SIGKILL)
     cluster.programs = cluster.shell.programs
     skip = wait(restart_until_logged, f"a node logs '{message}'")[0]
