@@ -8,7 +8,8 @@
 # their logs full.
 #
 # It fails if a node ends, if there is an election, if a node's resident memory reaches twice the limit, or if a turn of
-# a reactor takes more than 50 ms of processor time. It needs an optimized build.
+# a reactor takes more than 50 ms of processor time. It needs an optimized build, and a host that steals little time
+# (`st` in vmstat): the longest turns come close to that bar.
 #
 #   --seed N      repeats the random requests (default: 1)
 #   --seconds N   how long they run, and the first phase too (default: 60)
