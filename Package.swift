@@ -49,10 +49,13 @@ let product = """
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
     ClusterStatus: Bytes ClusterConfig Fitness HoldfastLookup HoldfastTLS HoldfastWire NodeBasics \
         RaftCore Sealing Transport NIOCore NIOPosix
+    NodeStorage: Bytes ClusterConfig ClusterStatus Fitness Keyspace LogStore NodeBasics NodeData \
+        PeerWire RaftCore Replica Routing Sealing StateMachine Logging NIOConcurrencyHelpers \
+        NIOCore NIOPosix
     HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands Fitness HoldfastWire \
-        Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Replica Requests Routing Scripting \
-        Sealing Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore \
-        NIOPosix ServiceLifecycle
+        Keyspace LogStore NodeBasics NodeData NodeStorage PeerWire RaftCore Replica Requests \
+        Routing Scripting Sealing Secrets SessionAPI StateMachine Transport Logging \
+        NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
     holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 

@@ -164,48 +164,14 @@ enum Limits {
 
     // MARK: Snapshots, disk and periodic work
 
-    /// Maximum snapshots that the node sends at once, across all groups. Two saturate a disk and a
-    /// gigabit link; more would slow down both the transfers and the clients.
-    static let snapshotStreamsMax = 2
-    /// Nanoseconds after which a stalled snapshot stream is closed: far longer than a healthy
-    /// follower takes to store a chunk.
-    static let snapshotStreamTimeout: UInt64 = 5_000_000_000
     /// Ticks between checks for stalled snapshot transfers and for snapshots to re-encrypt: a few
     /// seconds.
     static let snapshotSweepTicks = 64
     /// Ticks between log messages that list the nodes a new cluster is waiting for.
     static let bootstrapReminderTicks = 200
-    /// Maximum payload bytes per log write; the last batch may exceed the limit. A full disk builds
-    /// up a backlog in every group, and each write must fit into the disk's reserve.
-    static let storeBytesMax = 8 * 1024 * 1024
     /// Ticks between checks of free space while the disk is idle, so that blocked batches resume
     /// soon after space is freed.
     static let spaceCheckTicks = 4
-    /// Nanoseconds between checks of free space during writes. At 1 GB/s this is 10 MB, a third of
-    /// the default reserve.
-    static let spaceCheckInterval: UInt64 = 10_000_000
-    /// Nanoseconds between counts of the unused bytes in the log file, while free space is ample.
-    static let reusableCountInterval: UInt64 = 1_000_000_000
-    /// Nanoseconds before a snapshot that could not be stored is requested again.
-    static let snapshotRetryPause: Int64 = 5_000_000_000
-    /// Nanoseconds between slices of log cleaning during writes, unless the cleaner would fall
-    /// behind. A slice delays commits by about 2 ms.
-    static let cleaningInterval: UInt64 = 50_000_000
-    /// Nanoseconds without a new chunk after which a partly received snapshot is discarded, since
-    /// it takes space and may need an old key. Longer than a transfer waits in the leader's queue.
-    static let snapshotReceivingTimeout: UInt64 = 600_000_000_000
-    /// The niceness of the thread that writes snapshots.
-    static let snapshotNice: CInt = 10
-    /// Maximum snapshot bytes per reply to a backup; equal to `unsentReplyBytesMax`.
-    static let backupChunkBytes = 1024 * 1024
-    /// A larger state is freed before a received snapshot is loaded, which reads that file twice.
-    /// And its snapshot takes too long to write in one step.
-    static let smallStateBytes = 16 * 1024 * 1024
-    /// Maximum peer events that are remembered to suppress repeated log messages: two kinds per
-    /// peer, with room to spare.
-    static let reportsMax = 64
-    /// Minimum nanoseconds between log messages about the same peer event.
-    static let reportInterval: UInt64 = 60_000_000_000
 
     /// Ticks between periodic `Notice` frames to a peer: a few seconds.
     static let noticeTicks = 100
@@ -213,9 +179,6 @@ enum Limits {
     static let publishTicks = 5
     /// Each reactor wakes with each tick, and all share one thread for the log.
     static let defaultReactorsMax = 16
-    /// Microseconds before startup retries a failed read: a network disk may be briefly
-    /// unavailable.
-    static let rereadDelay: UInt32 = 1_000_000
     /// File descriptors reserved for the node's own files, peer links and HTTP.
     static let filesReserved = 768
     /// The share of `filesReserved` for HTTP connections.
@@ -234,9 +197,6 @@ enum Limits {
     static let stopMarginMilliseconds = 10_000
     /// How long a message waits if systemd's queue is full. A lost `READY` fails the start.
     static let notifySeconds = 2
-    /// The number of founders from which a new cluster starts without its joining nodes: as many
-    /// disks must be lost for a second, empty cluster as in the smallest cluster that can lose one.
-    static let sufficientFounders = 3
     /// The pause between questions to the joining nodes that a new cluster waits for.
     static let joinerPollInterval = Duration.milliseconds(250)
 

@@ -82,13 +82,11 @@ struct Holdfastd: AsyncParsableCommand {
     func run() async throws {
         CoreFiles.excludeMemory()
         if stopWithInput { ParentWatch.start() }
-        let level = logLevel.map { text in
-            guard let level = Logger.Level(rawValue: text) else {
-                fatal(.usage("--log-level \(text) is not one of \(levels)"))
-            }
-            return level
-        }
+        let level = logLevel.flatMap { Logger.Level(rawValue: $0) }
         LogOutput.bootstrap(level ?? .info)
+        if let logLevel, level == nil {
+            fatal(.usage("--log-level \(logLevel) is not one of \(levels)"))
+        }
         let logger = Logger(label: "holdfastd")
         let manager = ServiceManager.takeFromEnvironment(logger)
         let options = NodeOptions(

@@ -17,12 +17,12 @@ LAYERS = [
     ("NIO", r"^\$s8NIOPosix|^\$s7NIOCore(?!10ByteBuffer|14CircularBuffer|\d+_?ByteBuffer)"),
     ("HTTP", r"^\$s10SessionAPI|^\$s14HoldfastServer\d+(Http|ApiRoutes|LocalClient|LocalCall)"),
     ("RESP", r"^\$s12HoldfastWire|^\$s8Commands"),
-    ("peers", r"^\$s8PeerWire|^\$s14HoldfastServer\d+(Peer|Forwarder)"),
-    ("log", r"^\$s8LogStore|^\$s14HoldfastServer10DiskThread"),
+    ("peers", r"^\$s8PeerWire|^\$s14HoldfastServer\d+(Peer|Forwarder)|^\$s11NodeStorage\d+Peer"),
+    ("log", r"^\$s8LogStore|^\$s11NodeStorage10DiskThread"),
     ("Raft", r"^\$s(7Replica|8RaftCore)"),
     ("state", r"^\$s(12StateMachine|8Keyspace)"),
     ("requests", r"^\$s8Requests"),
-    ("server", r"^\$s(14HoldfastServer|7Routing)"),
+    ("server", r"^\$s(14HoldfastServer|11NodeStorage|10NodeBasics|7Routing)"),
 ]
 # Parts of the runtime, across all layers.
 RUNTIME = [

@@ -14,6 +14,7 @@ import HoldfastWire
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
 import RaftCore
 import Requests
 import StateMachine

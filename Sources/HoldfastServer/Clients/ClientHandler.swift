@@ -6,6 +6,8 @@ import ClusterConfig
 import HoldfastWire
 import Logging
 import NIOCore
+import NodeBasics
+import NodeStorage
 import Requests
 
 final class ClientHandler: ChannelInboundHandler {

@@ -4,6 +4,7 @@
 import Commands
 import HoldfastWire
 import NIOCore
+import NodeBasics
 import RaftCore
 import Requests
 import StateMachine

@@ -9,6 +9,7 @@ import ClusterStatus
 import Commands
 import HoldfastWire
 import NIOCore
+import NodeBasics
 import RaftCore
 import Requests
 import Routing

@@ -6,6 +6,8 @@ import HoldfastWire
 import Keyspace
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
+import NodeStorage
 import RaftCore
 import Requests
 import StateMachine

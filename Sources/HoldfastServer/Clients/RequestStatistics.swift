@@ -8,6 +8,7 @@ import ClusterStatus
 import Commands
 import HoldfastWire
 import Keyspace
+import NodeBasics
 import RaftCore
 import Requests
 import StateMachine

@@ -16,6 +16,7 @@
 import ClusterConfig
 import ClusterStatus
 import HoldfastWire
+import NodeBasics
 import RaftCore
 
 final class GatewayCheck: Sendable {

@@ -6,6 +6,7 @@
 // - `/auth/ready` fails while a proxy should ask another node about sessions.
 
 import NIOConcurrencyHelpers
+import NodeBasics
 import RaftCore
 
 struct Health {

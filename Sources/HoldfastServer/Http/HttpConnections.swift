@@ -7,6 +7,7 @@
 
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
 import RaftCore
 
 final class HttpConnection: Sendable {

@@ -3,6 +3,7 @@
 
 import ClusterConfig
 import NIOCore
+import NodeBasics
 import RaftCore
 import SessionAPI
 import Synchronization

@@ -3,6 +3,7 @@
 
 import HoldfastWire
 import NIOCore
+import NodeBasics
 import RaftCore
 
 /// A request with its whole body.

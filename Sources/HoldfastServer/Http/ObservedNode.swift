@@ -4,6 +4,7 @@
 import Bytes
 import ClusterConfig
 import ClusterStatus
+import NodeBasics
 import RaftCore
 
 final class ObservedNode: Sendable {

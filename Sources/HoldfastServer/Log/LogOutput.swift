@@ -46,11 +46,16 @@ package final class LogOutput: TextOutputStream, Sendable {
         }
     }
 
-    /// Makes every `Logger` of the process log to standard error, in the format of swift-log.
+    /// Makes every `Logger` log to standard error, in the format of swift-log, and `fatal` too.
     package static func bootstrap(_ level: Logger.Level) {
         self.level = level
         LoggingSystem.bootstrap {
             Handler(base: StreamLogHandler(label: $0, stream: standardError))
+        }
+        logFatalErrors {
+            standardError.writeLast($0)
+            // If the line cannot be written, the exit code still shows the reason.
+            standardError.flush()
         }
     }
 

@@ -5,6 +5,7 @@
 import ClusterConfig
 import ClusterStatus
 import NIOCore
+import NodeStorage
 import RaftCore
 
 struct JoinerWatch {

@@ -4,6 +4,7 @@
 
 import CAllocator
 import Keyspace
+import NodeBasics
 import RaftCore
 import Replica
 import StateMachine

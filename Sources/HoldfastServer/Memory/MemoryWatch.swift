@@ -3,6 +3,7 @@
 
 import ClusterStatus
 import Logging
+import NodeBasics
 import RaftCore
 import Replica
 

@@ -6,6 +6,7 @@ import Glibc
 import LogStore
 import Logging
 import NIOPosix
+import NodeStorage
 import Sealing
 import Transport
 

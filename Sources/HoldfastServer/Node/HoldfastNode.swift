@@ -22,6 +22,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 package import NodeBasics
+import NodeStorage
 import PeerWire
 import RaftCore
 import Replica
@@ -78,14 +79,15 @@ package struct HoldfastNode: Service {
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
         await space.waitForSpace { manager.starting("waiting for free disk space") }
         do {
-            let recovery = NodeRecovery(
+            var recovery = NodeRecovery(
                 configuration: configuration,
                 localNode: localNode,
                 first: options.firstStart(of: localNode),
                 space: space,
-                keys: keys,
-                manager: manager
+                keys: keys
             )
+            recovery.starting = { manager.starting($0) }
+            recovery.checkMemory = memoryCheck(limit: configuration.limits.memoryBytesMax, logger)
             var recovered = try recovery.open(directory, logger)
             DeathReport(skips: recovery.skips(in: directory), logger: logger).run(on: &recovered)
             return try await startServing(
@@ -106,6 +108,11 @@ package struct HoldfastNode: Service {
             ports.close()
             throw error
         }
+    }
+
+    private static func memoryCheck(limit: Int, _ logger: Logger) -> @Sendable () -> Void {
+        let memory = NIOLockedValueBox(MemoryWatch())
+        return { memory.withLockedValue { $0.check(limit: limit, logger) } }
     }
 
     /// Warns of settings that make a node unsafe, or hard to reach.

@@ -7,6 +7,8 @@ import Fitness
 import Keyspace
 import Logging
 import NIOConcurrencyHelpers
+import NodeBasics
+import NodeStorage
 import PeerWire
 import RaftCore
 import Routing

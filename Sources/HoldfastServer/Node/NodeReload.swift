@@ -14,6 +14,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import NodeStorage
 import Requests
 import Secrets
 

@@ -15,6 +15,7 @@ import Fitness
 import Glibc
 import HoldfastWire
 import NIOCore
+import NodeBasics
 import RaftCore
 import Requests
 import Transport

@@ -24,6 +24,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
+import NodeStorage
 import PeerWire
 import RaftCore
 import Replica

@@ -17,6 +17,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import NodeStorage
 import PeerWire
 import RaftCore
 import Replica

@@ -11,6 +11,8 @@ import ClusterConfig
 import Fitness
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
+import NodeStorage
 import RaftCore
 import Replica
 import Requests

@@ -15,6 +15,7 @@ import Bytes
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeStorage
 import PeerWire
 import RaftCore
 

@@ -7,6 +7,8 @@ import Glibc
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
+import NodeStorage
 import RaftCore
 
 struct FitnessWatch {

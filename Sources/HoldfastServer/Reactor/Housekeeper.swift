@@ -7,6 +7,8 @@ import ClusterConfig
 import Keyspace
 import Logging
 import NIOConcurrencyHelpers
+import NodeBasics
+import NodeStorage
 import RaftCore
 import Replica
 import Synchronization

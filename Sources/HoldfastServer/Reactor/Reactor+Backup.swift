@@ -7,6 +7,7 @@
 import HoldfastWire
 import LogStore
 import NIOCore
+import NodeStorage
 import RaftCore
 import Replica
 import Requests
@@ -95,14 +96,4 @@ extension Reactor {
             .error("ERR the snapshot is damaged; run the backup again, which makes a new one")
         }
     }
-}
-
-/// A request for a chunk of a snapshot's file.
-struct BackupChunkRequest: Sendable {
-    var group: GroupID
-    var position: LogPosition
-    var offset: UInt64
-    /// The tag that was returned with the earlier chunks, by which a replaced file is detected;
-    /// `nil` for the first chunk.
-    var tag: UInt64?
 }

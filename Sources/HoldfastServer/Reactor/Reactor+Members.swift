@@ -9,6 +9,7 @@ import LogStore
 import Logging
 import NIOCore
 import NodeBasics
+import NodeStorage
 import PeerWire
 import RaftCore
 import Replica

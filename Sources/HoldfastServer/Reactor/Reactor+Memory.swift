@@ -5,6 +5,7 @@
 import ClusterConfig
 import Keyspace
 import NIOConcurrencyHelpers
+import NodeStorage
 import RaftCore
 import Replica
 import Requests

@@ -12,6 +12,7 @@ import ClusterConfig
 import Logging
 import NIOCore
 import NodeData
+import NodeStorage
 import PeerWire
 import RaftCore
 import Replica

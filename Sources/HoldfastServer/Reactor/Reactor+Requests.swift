@@ -8,6 +8,8 @@ import HoldfastWire
 import Keyspace
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
+import NodeStorage
 import RaftCore
 import Replica
 import Requests

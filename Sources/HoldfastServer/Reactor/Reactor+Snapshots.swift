@@ -4,6 +4,7 @@
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeStorage
 import RaftCore
 import Replica
 import StateMachine

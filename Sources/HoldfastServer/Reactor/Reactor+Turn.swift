@@ -22,6 +22,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
+import NodeStorage
 import RaftCore
 import Replica
 import Requests

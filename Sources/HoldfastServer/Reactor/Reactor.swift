@@ -23,6 +23,8 @@ import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
+import NodeStorage
 import RaftCore
 import Replica
 import Requests

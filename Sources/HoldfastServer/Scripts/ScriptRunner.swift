@@ -13,6 +13,7 @@ import Commands
 import HoldfastWire
 import Keyspace
 import NIOCore
+import NodeBasics
 import RaftCore
 import Replica
 import Requests

@@ -9,6 +9,7 @@ import ClusterConfig
 import LogStore
 import Logging
 import NodeData
+import NodeStorage
 import RaftCore
 import Replica
 

@@ -5,6 +5,7 @@ import Glibc
 import LogStore
 package import Logging
 import NodeBasics
+import NodeStorage
 
 package struct NodeOptions: Sendable {
     private let file: String?

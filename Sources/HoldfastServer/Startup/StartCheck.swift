@@ -7,6 +7,7 @@ import Glibc
 import LogStore
 package import Logging
 package import NodeBasics
+import NodeStorage
 import RaftCore
 import Sealing
 import Transport

@@ -7,6 +7,7 @@ import Fitness
 import NIOConcurrencyHelpers
 import NodeBasics
 import NodeData
+import NodeStorage
 import RaftCore
 import Replica
 import Requests

@@ -8,6 +8,7 @@ import Bytes
 import Glibc
 package import Logging
 import NIOConcurrencyHelpers
+import NodeBasics
 import RaftCore
 
 package final class ServiceManager: Sendable {

@@ -4,6 +4,7 @@
 import ClusterConfig
 import ClusterStatus
 import NIOConcurrencyHelpers
+import NodeStorage
 import RaftCore
 import Requests
 import Routing

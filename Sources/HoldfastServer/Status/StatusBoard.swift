@@ -5,6 +5,7 @@
 import Bytes
 import Keyspace
 import NIOConcurrencyHelpers
+import NodeBasics
 import PeerWire
 import RaftCore
 import Replica

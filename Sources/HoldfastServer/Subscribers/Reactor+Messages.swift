@@ -7,6 +7,7 @@ import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
 import RaftCore
 import Replica
 import Requests

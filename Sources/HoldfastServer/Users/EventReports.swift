@@ -8,6 +8,7 @@ import ClusterStatus
 import HoldfastWire
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeStorage
 import RaftCore
 import Replica
 import Requests

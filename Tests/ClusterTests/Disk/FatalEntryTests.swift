@@ -16,6 +16,7 @@ import TestConditions
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("An entry at which the nodes die", .realTime, .serialized)
 struct FatalEntryTests {

@@ -6,6 +6,7 @@ import HoldfastWire
 import NIOCore
 import NIOEmbedded
 import NIOPosix
+import NodeBasics
 import RaftCore
 import Routing
 import Testing

@@ -8,6 +8,7 @@ import Sealing
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("Snapshots that a backup copies")
 struct BackupReadersTests {

@@ -9,6 +9,7 @@ import Testing
 
 @testable import ClusterConfig
 @testable import HoldfastServer
+@testable import NodeStorage
 
 private final class Disk {
     let path = NSTemporaryDirectory() + "holdfast-space-\(UUID().uuidString)"

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("A disk thread that takes long")
 struct DiskWatchTests {

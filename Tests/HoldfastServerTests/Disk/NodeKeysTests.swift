@@ -7,6 +7,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("The keys of a node")
 struct NodeKeysTests {

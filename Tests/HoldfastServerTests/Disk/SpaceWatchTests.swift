@@ -3,6 +3,7 @@ import Testing
 
 @testable import ClusterConfig
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("What the free space of a disk means")
 struct SpaceWatchTests {

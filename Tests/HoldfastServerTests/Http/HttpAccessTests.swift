@@ -8,6 +8,7 @@ import Foundation
 import HoldfastWire
 import NIOCore
 import NIOPosix
+import NodeBasics
 import Requests
 import Secrets
 import StateMachine

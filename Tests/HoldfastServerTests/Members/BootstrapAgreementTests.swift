@@ -9,6 +9,7 @@ import Replica
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("A new cluster", .serialized)
 struct BootstrapAgreementTests {

@@ -12,6 +12,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("Nodes that join")
 final class JoiningTests {

@@ -9,6 +9,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("A node that is removed", .serialized)
 struct RemovalTests {

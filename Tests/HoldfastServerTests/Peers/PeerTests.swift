@@ -18,6 +18,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 @testable import Requests
 
 private let peer = NodeID(2)
@@ -283,7 +284,7 @@ struct PeerTests {
         #expect(!admissions.shouldLog(.refusal, of: peer, at: start))
         #expect(admissions.shouldLog(.unsupportedByPeer, of: peer, at: start))
         #expect(admissions.shouldLog(.refusal, of: nil, at: start))
-        let end = start.advanced(by: HoldfastServer.Limits.reportInterval)
+        let end = start.advanced(by: NodeStorage.Limits.reportInterval)
         #expect(!admissions.shouldLog(.refusal, of: peer, at: Instant(end.rawValue - 1)))
         #expect(admissions.shouldLog(.refusal, of: peer, at: end))
     }

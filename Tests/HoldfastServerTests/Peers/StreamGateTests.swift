@@ -4,6 +4,7 @@ import RaftCore
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("Streams of snapshots")
 struct StreamGateTests {

@@ -17,6 +17,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 private let group = GroupID(1)
 

@@ -15,6 +15,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 /// A node's directory with a snapshot of each group at entry 0, and a valid one of group 0 at entry
 /// 3.

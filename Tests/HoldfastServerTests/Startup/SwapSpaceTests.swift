@@ -5,6 +5,7 @@ import Foundation
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeStorage
 
 @Suite("Swap")
 struct SwapSpaceTests {

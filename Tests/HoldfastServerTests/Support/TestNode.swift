@@ -16,6 +16,7 @@ import Testing
 import Transport
 
 @testable import HoldfastServer
+@testable import NodeStorage
 @testable import Requests
 
 final class TestNode {

@@ -5,6 +5,7 @@ import HoldfastWire
 import Keyspace
 import NIOCore
 import NIOEmbedded
+import NodeBasics
 import RaftCore
 import Routing
 import Sealing
@@ -15,6 +16,7 @@ import Transport
 
 @testable import Commands
 @testable import HoldfastServer
+@testable import NodeStorage
 @testable import Requests
 
 /// A socket whose other end does not read: no write completes until the test says so.

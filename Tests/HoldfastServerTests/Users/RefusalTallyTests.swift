@@ -1,6 +1,7 @@
 // Refused attempts: each is counted, but clients cannot decide how many events they cause.
 
 import Logging
+import NodeBasics
 import StateMachine
 import Testing
 

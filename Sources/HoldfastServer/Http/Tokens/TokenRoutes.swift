@@ -17,6 +17,7 @@ import Commands
 import HoldfastWire
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeBasics
 import RaftCore
 
 enum TokenRoute: String, CaseIterable {

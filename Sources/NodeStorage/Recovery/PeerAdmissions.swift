@@ -10,16 +10,16 @@
 //
 // The class also tracks what each connected peer supports, and limits repeated log messages.
 
-import Bytes
-import LogStore
+package import Bytes
+package import LogStore
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
-import NodeData
-import PeerWire
-import RaftCore
+package import NodeData
+package import PeerWire
+package import RaftCore
 
-final class PeerAdmissions: Sendable {
+package final class PeerAdmissions: Sendable {
     private struct State {
         var known: KnownPeers
         /// `nil` if the node's data is not from a backup.
@@ -32,7 +32,7 @@ final class PeerAdmissions: Sendable {
     }
 
     /// Events that may repeat often. Each is logged about once a minute per peer.
-    enum Report: Hashable, Sendable {
+    package enum Report: Hashable, Sendable {
         /// The peer's connection was refused; this repeats with each attempt.
         case refusal
         /// The peer's version cannot express a message.
@@ -68,7 +68,7 @@ final class PeerAdmissions: Sendable {
 
     /// Checks a hello without using the disk. Returns `.new` if there is anything to store, even
     /// for a known peer; the caller must then call `admit`.
-    func check(_ hello: Hello) -> Admission {
+    package func check(_ hello: Hello) -> Admission {
         state.withLockedValue { state in
             var next = state.known
             let admission = next.admit(hello)
@@ -79,21 +79,21 @@ final class PeerAdmissions: Sendable {
 
     /// The peers that are refused because they came back with another disk. One that has a link is
     /// left out: the refused process was a second one with its id.
-    var peersWithOtherDisks: [NodeID] {
+    package var peersWithOtherDisks: [NodeID] {
         state.withLockedValue { state in
             state.otherDisks.filter { state.versions.level(of: $0) == nil }.sorted()
         }
     }
 
     /// The backup from which the node was restored; `nil` if its data is not from a backup.
-    var restored: RestoreRecord? { state.withLockedValue { $0.restored } }
+    package var restored: RestoreRecord? { state.withLockedValue { $0.restored } }
 
     /// The origin of the node's data, for its hello: a new cluster, a backup, or none yet because
     /// the node waits to be added.
-    var origin: DataOrigin { state.withLockedValue { $0.known.origin } }
+    package var origin: DataOrigin { state.withLockedValue { $0.known.origin } }
 
     /// Notes whether the node waits to be added. A restored node keeps its origin.
-    func setJoining(_ isJoining: Bool) {
+    package func setJoining(_ isJoining: Bool) {
         state.withLockedValue { state in
             guard state.restored == nil else { return }
             state.known.origin = isJoining ? .joining : .bootstrapped
@@ -101,13 +101,13 @@ final class PeerAdmissions: Sendable {
     }
 
     /// Returns the incarnation (disk identity) recorded for a peer; `nil` if the peer is unknown.
-    func incarnation(of node: NodeID) -> Incarnation? {
+    package func incarnation(of node: NodeID) -> Incarnation? {
         state.withLockedValue { $0.known[node] }
     }
 
     /// Admits a peer, durably, and returns `.known` unless it is refused. Blocks; called on one
     /// thread only, so that no two changes of the file race.
-    func admit(_ hello: Hello) throws(LogStoreError) -> Admission {
+    package func admit(_ hello: Hello) throws(LogStoreError) -> Admission {
         let (known, restored) = state.withLockedValue { ($0.known, $0.restored) }
         var next = known
         let admission = next.admit(hello)
@@ -134,7 +134,7 @@ final class PeerAdmissions: Sendable {
 
     /// Returns `true` unless the event was logged for `node` within `Limits.reportInterval`. All
     /// unidentified peers (`nil`) share one entry.
-    func shouldLog(_ kind: Report, of node: NodeID?, at now: Instant) -> Bool {
+    package func shouldLog(_ kind: Report, of node: NodeID?, at now: Instant) -> Bool {
         state.withLockedValue { state in
             state.recentlyLogged.removeAll { $0.at.advanced(by: Limits.reportInterval) <= now }
             let wasLogged = state.recentlyLogged.contains { $0.kind == kind && $0.node == node }
@@ -150,7 +150,7 @@ final class PeerAdmissions: Sendable {
     /// Notes that a group of this node is at this cluster level, which decides which peers are
     /// admitted from now on. Returns `false` if the node had reached the level already.
     @discardableResult
-    func reached(_ level: ClusterLevel) -> Bool {
+    package func reached(_ level: ClusterLevel) -> Bool {
         state.withLockedValue { state in
             guard level > state.known.level else { return false }
             state.known.level = level
@@ -161,7 +161,7 @@ final class PeerAdmissions: Sendable {
     // MARK: Versions
 
     /// Notes that a link from the peer has opened.
-    func opened(by hello: Hello) {
+    package func opened(by hello: Hello) {
         state.withLockedValue { state in
             state.versions.opened(by: hello)
             state.otherDisks.remove(hello.node)
@@ -169,15 +169,15 @@ final class PeerAdmissions: Sendable {
     }
 
     /// Notes that a link from the peer has closed.
-    func closed(by node: NodeID) { state.withLockedValue { $0.versions.closed(by: node) } }
+    package func closed(by node: NodeID) { state.withLockedValue { $0.versions.closed(by: node) } }
 
     /// Returns the version to use for the peer. Do not cache it: it may change at any time.
-    func version(of node: NodeID) -> CodecVersion {
+    package func version(of node: NodeID) -> CodecVersion {
         state.withLockedValue { $0.versions[node] }
     }
 
     /// Returns the highest cluster level that the peer understands; `nil` while it has no link.
-    func level(of node: NodeID) -> ClusterLevel? {
+    package func level(of node: NodeID) -> ClusterLevel? {
         state.withLockedValue { $0.versions.level(of: node) }
     }
 }

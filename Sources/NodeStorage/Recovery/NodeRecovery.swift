@@ -21,18 +21,17 @@
 // sent the missing entries.
 
 import Bytes
-import ClusterConfig
+package import ClusterConfig
 import Fitness
 import Glibc
 import Keyspace
-import LogStore
-import Logging
-import NIOConcurrencyHelpers
-import NodeBasics
+package import LogStore
+package import Logging
+package import NodeBasics
 import NodeData
-import PeerWire
-import RaftCore
-import Replica
+package import PeerWire
+package import RaftCore
+package import Replica
 import Routing
 import StateMachine
 import Synchronization
@@ -45,14 +44,42 @@ package enum FirstStart: Hashable, Sendable {
     case join
 }
 
-struct NodeRecovery {
+/// The data that startup has read from a directory.
+package struct RecoveredNode {
+    package var store: LogStore
+    package var keys: NodeKeys
+    package var hello: Hello
+    package var admissions: PeerAdmissions
+    package var bootstrap: BootstrapAgreement?
+    package var foundersChecksum: UInt32 = 0
+    /// One for each group, in order.
+    package var replicas: [Replica]
+    /// The groups in which this startup has skipped a command.
+    package var groupsWithNewSkips: [GroupID] = []
+}
+
+package struct NodeRecovery {
     let configuration: ClusterConfiguration
     let localNode: NodeConfiguration
-    let first: FirstStart
+    package let first: FirstStart
     /// The space on the directory's disk; `nil` if it is not managed.
-    var space: DiskSpace?
+    let space: DiskSpace?
     let keys: NodeKeys
-    var manager = ServiceManager.absent
+    /// Called whenever recovery has advanced, with its current step.
+    package var starting: @Sendable (String) -> Void = { _ in }
+    /// Called whenever more data is in memory.
+    package var checkMemory: @Sendable () -> Void = {}
+
+    package init(
+        configuration: ClusterConfiguration,
+        localNode: NodeConfiguration,
+        first: FirstStart,
+        space: DiskSpace? = nil,
+        keys: NodeKeys
+    ) {
+        (self.configuration, self.localNode) = (configuration, localNode)
+        (self.first, self.space, self.keys) = (first, space, keys)
+    }
 
     /// The data that the directory contains.
     private struct DirectoryContents {
@@ -70,7 +97,7 @@ struct NodeRecovery {
     }
 
     /// Recovers the node from `directory`, which is initialized if it is new.
-    func open(_ directory: String, _ logger: Logger) throws(StartError) -> RecoveredNode {
+    package func open(_ directory: String, _ logger: Logger) throws(StartError) -> RecoveredNode {
         do {
             if let unused = predecessor(in: directory) {
                 try unused.empty()
@@ -104,12 +131,12 @@ struct NodeRecovery {
         }
     }
 
-    func skips(in directory: String) -> CommandSkips {
+    package func skips(in directory: String) -> CommandSkips {
         CommandSkips(configuration: configuration, node: localNode.id, directory: directory)
     }
 
     /// Returns the directory if this node joins instead of one that has created but never used it.
-    func predecessor(in directory: String) -> UnusedDirectory? {
+    package func predecessor(in directory: String) -> UnusedDirectory? {
         guard first == .join else { return nil }
         return UnusedDirectory(directory, of: configuration.cluster, keys: keys.keys) {
             configuration.node($0) == nil
@@ -155,12 +182,11 @@ struct NodeRecovery {
         _ lostGroups: LostGroups,
         _ logger: Logger
     ) throws(LogStoreError) -> DirectoryContents {
-        let memory = NIOLockedValueBox(MemoryWatch())
-        let progress: @Sendable (String) -> Void = { [manager, configuration] step in
-            manager.starting(step)
-            memory.withLockedValue { $0.check(limit: configuration.limits.memoryBytesMax, logger) }
+        let progress: @Sendable (String) -> Void = { [starting, checkMemory] step in
+            starting(step)
+            checkMemory()
         }
-        manager.starting("reading the log")
+        starting("reading the log")
         let store = try LogStore.open(
             directory: directory,
             identity: identity,
@@ -189,7 +215,7 @@ struct NodeRecovery {
             try requireLatestLog(of: groups)
             try store.sealUnencrypted(
                 free: space?.free,
-                progress: { manager.starting("encrypting the data") },
+                progress: { starting("encrypting the data") },
                 { report($0, logger) }
             )
             return DirectoryContents(
@@ -290,7 +316,7 @@ struct NodeRecovery {
         let isNewCluster = isMarkedNew || (isNew && initialMembers != .none)
         var replicas: [Replica] = []
         for group in contents.groups {
-            if group.snapshot == nil { manager.starting("creating the groups") }
+            if group.snapshot == nil { starting("creating the groups") }
             var replica = try makeReplica(
                 group,
                 contents.machines[group.group],
@@ -433,7 +459,7 @@ struct NodeRecovery {
     }
 
     /// Returns the members of a new cluster, or throws if the configuration cannot start one.
-    func foundingMembers(in directory: String) throws(StartError) -> InitialMembers {
+    package func foundingMembers(in directory: String) throws(StartError) -> InitialMembers {
         do {
             return try configuration.initialMembers(on: configuration.founders)
         } catch {

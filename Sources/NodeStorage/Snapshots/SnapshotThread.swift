@@ -10,22 +10,22 @@
 // Any reactor (the event loop that runs a group) may queue work, and gets the result on its own
 // loop. A snapshot must never be reported as stored or received before it is durable.
 
-import Bytes
+package import Bytes
 import Glibc
-import LogStore
-import Logging
+package import LogStore
+package import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import NodeBasics
 import NodeData
-import RaftCore
-import Replica
+package import RaftCore
+package import Replica
 import StateMachine
-import Synchronization
+package import Synchronization
 
 /// Confinement: mutable state outside the lock is accessed only on the pool's single thread.
-final class SnapshotThread: @unchecked Sendable {
+package final class SnapshotThread: @unchecked Sendable {
     /// A snapshot that is being written.
     private struct ActiveWrite {
         var job: WriteJob
@@ -36,7 +36,7 @@ final class SnapshotThread: @unchecked Sendable {
     private struct WriteJob: Sendable {
         var group: GroupID
         var capture: SnapshotCapture
-        var reactor: Reactor
+        var reactor: any GroupOwner
         /// About the size of its sections.
         var bytes: Int
     }
@@ -59,7 +59,7 @@ final class SnapshotThread: @unchecked Sendable {
     private let state = NIOLockedValueBox(State())
 
     /// Whether memory is too short for the pauses between writes.
-    let isHurried = Atomic(false)
+    package let isHurried = Atomic(false)
 
     private var activeWrite: ActiveWrite?
     private var resealing: SnapshotResealing?
@@ -73,7 +73,7 @@ final class SnapshotThread: @unchecked Sendable {
     /// Files whose failure was logged.
     private var loggedFiles: Set<String> = []
 
-    init(files: SnapshotFiles, space: DiskSpace, keys: NodeKeys, logger: Logger) {
+    package init(files: SnapshotFiles, space: DiskSpace, keys: NodeKeys, logger: Logger) {
         self.files = files
         self.space = space
         self.keys = keys
@@ -92,10 +92,10 @@ final class SnapshotThread: @unchecked Sendable {
     // MARK: Jobs
 
     /// Runs `job` on the thread, after those that came before.
-    func perform(_ job: @escaping @Sendable () -> Void) { enqueue { $0.jobs.append(job) } }
+    package func perform(_ job: @escaping @Sendable () -> Void) { enqueue { $0.jobs.append(job) } }
 
     /// Stores the snapshot of a group's replica; reports `snapshotStored` or `snapshotAbandoned`.
-    func store(_ capture: SnapshotCapture, of group: GroupID, for reactor: Reactor) {
+    package func store(_ capture: SnapshotCapture, of group: GroupID, for reactor: any GroupOwner) {
         let job = WriteJob(
             group: group,
             capture: capture,
@@ -106,19 +106,19 @@ final class SnapshotThread: @unchecked Sendable {
     }
 
     /// About what the unfinished snapshots have yet to write; 0 only if there is none.
-    var unwrittenBytes: Int {
+    package var unwrittenBytes: Int {
         state.withLockedValue { $0.writes.reduce($0.activeBytes) { $0 + $1.bytes } }
     }
 
     /// Reads a chunk for a follower and reports `fetched`. Reports nothing if too many snapshots
     /// are being sent; Raft asks again later.
-    func read(_ fetch: SnapshotFetch, of group: GroupID, for reactor: Reactor) {
+    package func read(_ fetch: SnapshotFetch, of group: GroupID, for reactor: any GroupOwner) {
         perform { self.sender.read(fetch, group, reactor) }
     }
 
     /// Reads a chunk for a backup. The result is `nil` if the file is gone or was replaced, or if
     /// it ends before the chunk. Calls `completion` on the thread.
-    func read(
+    package func read(
         _ request: BackupChunkRequest,
         _ completion: @escaping @Sendable (Result<BackupReaders.Chunk?, LogStoreError>) -> Void
     ) {
@@ -141,7 +141,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Reads a whole snapshot to check whether a backup can use it. Calls `completion` on any
     /// thread.
-    func check(
+    package func check(
         _ position: LogPosition,
         of group: GroupID,
         _ completion: @escaping @Sendable (_ isIntact: Bool) -> Void
@@ -163,20 +163,20 @@ final class SnapshotThread: @unchecked Sendable {
     }
 
     /// Ends the streams of a group that this node no longer leads.
-    func closeStreams(of group: GroupID) {
+    package func closeStreams(of group: GroupID) {
         perform { self.sender.closeStreams(of: group) }
     }
 
     /// Ends all work for a replica that is being dropped. Its memory is freed here, which takes
     /// too long for a reactor.
-    func cancel(_ group: GroupID, freeing replica: Replica) {
+    package func cancel(_ group: GroupID, freeing replica: Replica) {
         closeStreams(of: group)
         state.withLockedValue { $0.writes.removeAll { $0.group == group } }
         perform { withExtendedLifetime(replica) { self.intake.remove(group) } }
     }
 
     /// Replaces the snapshots of a group whose log was dropped by an empty one; reports `dropped`.
-    func empty(_ group: GroupID, of cluster: ClusterID, for reactor: Reactor) {
+    package func empty(_ group: GroupID, of cluster: ClusterID, for reactor: any GroupOwner) {
         perform {
             // Neither may store a file of this group later. The next sweep resumes the resealing.
             if self.activeWrite?.job.group == group { self.activeWrite = nil }
@@ -194,11 +194,11 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Stores a chunk of a leader's snapshot; after the last one, reports `snapshotReceived` or
     /// `snapshotDamaged`.
-    func store(
+    package func store(
         _ chunk: ReceivedChunk,
         of group: GroupID,
         replacing bytes: Int,
-        for reactor: Reactor
+        for reactor: any GroupOwner
     ) {
         perform {
             self.storeReceived(chunk, group, isLarge: bytes > Limits.smallStateBytes, reactor)
@@ -216,7 +216,7 @@ final class SnapshotThread: @unchecked Sendable {
     }
 
     /// Ends the thread. Drops unfinished work: no reactor relies on it before it is reported.
-    func close() async throws {
+    package func close() async throws {
         state.withLockedValue {
             $0.isClosed = true
             $0.jobs = []
@@ -352,7 +352,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Ends stalled transfers, outgoing and incoming, and starts resealing if a snapshot needs it.
     /// Called regularly.
-    func sweep() {
+    package func sweep() {
         perform {
             self.sender.closeStalledStreams(at: MonotonicClock.now())
             self.abandonStalledReceives(at: MonotonicClock.now())
@@ -365,7 +365,7 @@ final class SnapshotThread: @unchecked Sendable {
 
     /// Records on the disk that a group has reached a cluster level, so that older releases refuse
     /// to open the data.
-    func recordLevel(_ level: ClusterLevel, isNewCluster: Bool) {
+    package func recordLevel(_ level: ClusterLevel, isNewCluster: Bool) {
         perform {
             do throws(LogStoreError) {
                 // After a restart, a group reaches its level again when it replays the log.
@@ -386,7 +386,7 @@ final class SnapshotThread: @unchecked Sendable {
     // MARK: Keys
 
     /// Starts resealing the files that do not use the active key.
-    func reseal() {
+    package func reseal() {
         perform {
             self.mayNeedResealing = true
             self.failedFiles = []
@@ -461,7 +461,7 @@ final class SnapshotThread: @unchecked Sendable {
         _ chunk: ReceivedChunk,
         _ group: GroupID,
         isLarge: Bool,
-        _ reactor: Reactor
+        _ reactor: any GroupOwner
     ) {
         let previousKeys = intake.keys
         let isComplete = intake.store(chunk, of: group, for: reactor)

@@ -4,14 +4,14 @@
 // disk and snapshot threads report which keys their files use. An operator can reload the keys; the
 // reload is refused if it would drop a key that is still in use.
 
-import ClusterConfig
+package import ClusterConfig
 import LogStore
-import Logging
+package import Logging
 import NIOConcurrencyHelpers
-import NodeBasics
-import Sealing
+package import NodeBasics
+package import Sealing
 
-final class NodeKeys: Sendable {
+package final class NodeKeys: Sendable {
     /// The keys that encrypt the log's file (the journal) and the snapshots. A `nil` element means
     /// unencrypted; a `nil` set means unknown.
     private struct Usage {
@@ -19,7 +19,7 @@ final class NodeKeys: Sendable {
         var snapshots: Set<KeyID?>?
     }
 
-    let keys: SealingKeys
+    package let keys: SealingKeys
     private let source: KeySource?
     private let usage = NIOLockedValueBox(Usage())
     /// Whether it was logged that the keys cannot be locked in memory.
@@ -32,7 +32,7 @@ final class NodeKeys: Sendable {
     }
 
     /// Reads the keys for the first time.
-    static func read(_ settings: AtRest) throws(StartError) -> NodeKeys {
+    package static func read(_ settings: AtRest) throws(StartError) -> NodeKeys {
         do {
             return NodeKeys(try settings.readKeys(), source: settings.source)
         } catch {
@@ -44,7 +44,7 @@ final class NodeKeys: Sendable {
 
     /// Keeps the keys out of swap. If files are encrypted, warns if sessions can reach the disk
     /// unencrypted through swap.
-    func keepOutOfSwap(_ logger: Logger) {
+    package func keepOutOfSwap(_ logger: Logger) {
         guard let ring = keys.ring else { return }
         lockInMemory(ring, logger)
         let areas = keys.current == nil ? [] : SwapSpace().exposed()
@@ -85,7 +85,7 @@ final class NodeKeys: Sendable {
 
     /// The keys with which the files are sealed, as last reported; `nil` if not all are known. A
     /// `nil` element stands for files that are not encrypted.
-    var inUse: Set<KeyID?>? {
+    package var inUse: Set<KeyID?>? {
         usage.withLockedValue { usage in
             guard let journal = usage.journal, let snapshots = usage.snapshots else { return nil }
             return journal.union(snapshots)
@@ -102,11 +102,11 @@ final class NodeKeys: Sendable {
     // MARK: Reloading
 
     /// Whether the last `reload` has refused the keys, or could not read them.
-    var hasReloadFailed: Bool { isReloadFailed.withLockedValue { $0 } }
+    package var hasReloadFailed: Bool { isReloadFailed.withLockedValue { $0 } }
 
     /// Reads the keys again. If that fails, or if a key that is still needed is missing, the
     /// previous keys stay in use. Blocks the thread. Returns `true` if the keys are new.
-    func reload(_ logger: Logger) -> Bool {
+    package func reload(_ logger: Logger) -> Bool {
         guard let source, let old = keys.ring else {
             logger.notice("nothing is encrypted here: there are no keys to read again")
             return false

@@ -3,15 +3,15 @@
 // connection for each chunk. Used only on the snapshot thread.
 
 import LogStore
-import RaftCore
+package import RaftCore
 
-struct BackupReaders {
-    struct Chunk: Sendable {
+package struct BackupReaders {
+    package struct Chunk: Sendable {
         /// The size of the file in bytes.
-        var total: UInt64
+        package var total: UInt64
         /// Distinguishes the file from others with the same name.
-        var tag: UInt32
-        var bytes: ArraySlice<UInt8>
+        package var tag: UInt32
+        package var bytes: ArraySlice<UInt8>
     }
 
     private struct Copy {
@@ -59,5 +59,19 @@ struct BackupReaders {
 
     mutating func closeStalled(at now: Instant) {
         copies.removeAll { now.milliseconds(since: $0.readAt) >= Self.timeoutMilliseconds }
+    }
+}
+
+/// A request for a chunk of a snapshot's file.
+package struct BackupChunkRequest: Sendable {
+    var group: GroupID
+    var position: LogPosition
+    var offset: UInt64
+    /// The tag that was returned with the earlier chunks, by which a replaced file is detected;
+    /// `nil` for the first chunk.
+    var tag: UInt64?
+
+    package init(group: GroupID, position: LogPosition, offset: UInt64, tag: UInt64? = nil) {
+        (self.group, self.position, self.offset, self.tag) = (group, position, offset, tag)
     }
 }

@@ -18,20 +18,20 @@
 // are stored, and removed, durably, once all nodes have agreed.
 
 import ClusterConfig
-import LogStore
+package import LogStore
 import NIOConcurrencyHelpers
 import NodeData
-import PeerWire
-import RaftCore
+package import PeerWire
+package import RaftCore
 
-final class BootstrapAgreement: Sendable {
+package final class BootstrapAgreement: Sendable {
     private let mark: BootstrapMark
     private let incarnation: Incarnation?
     /// The nodes that have not agreed yet.
     private let waiting: NIOLockedValueBox<Set<NodeID>>
 
     /// The effect of a notice.
-    enum Effect: Hashable, Sendable {
+    package enum Effect: Hashable, Sendable {
         case nothing
         /// The last node has agreed: call `finish` next.
         case allAgree
@@ -49,10 +49,10 @@ final class BootstrapAgreement: Sendable {
     }
 
     /// The nodes that have not agreed yet, in order.
-    var missing: [NodeID] { waiting.withLockedValue { $0.sorted() } }
+    package var missing: [NodeID] { waiting.withLockedValue { $0.sorted() } }
 
     /// Counts the sender as agreeing if it has recorded this node's current incarnation.
-    func receive(_ notice: Notice, founders: UInt32 = 0) -> Effect {
+    package func receive(_ notice: Notice, founders: UInt32 = 0) -> Effect {
         guard let recorded = notice.recordedIncarnation else { return .nothing }
         guard recorded == incarnation else { return .isKnown(by: notice.from) }
         guard missing.contains(notice.from) else { return .nothing }
@@ -60,7 +60,7 @@ final class BootstrapAgreement: Sendable {
         return recordAgreement(of: notice.from)
     }
 
-    func recordAgreement(of node: NodeID) -> Effect {
+    package func recordAgreement(of node: NodeID) -> Effect {
         waiting.withLockedValue { waiting in
             guard waiting.remove(node) != nil, waiting.isEmpty else { return .nothing }
             return .allAgree
@@ -68,7 +68,7 @@ final class BootstrapAgreement: Sendable {
     }
 
     /// Durably records that the cluster has started. Blocks.
-    func finish() throws(LogStoreError) { try mark.remove() }
+    package func finish() throws(LogStoreError) { try mark.remove() }
 }
 
 extension ClusterConfiguration {

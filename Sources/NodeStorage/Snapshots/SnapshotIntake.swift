@@ -29,7 +29,7 @@ import StateMachine
 struct SnapshotIntake {
     private struct Transfer {
         var receiver: SnapshotReceiver
-        var reactor: Reactor
+        var reactor: any GroupOwner
         /// The time of the latest chunk.
         var receivedAt = Instant.zero
     }
@@ -57,7 +57,7 @@ struct SnapshotIntake {
     mutating func store(
         _ chunk: ReceivedChunk,
         of group: GroupID,
-        for reactor: Reactor
+        for reactor: any GroupOwner
     ) -> Bool {
         do throws(LogStoreError) {
             guard space.level != .exhausted else {
@@ -87,7 +87,7 @@ struct SnapshotIntake {
         _ last: ReceivedChunk,
         of group: GroupID,
         freesOldState: Bool,
-        for reactor: Reactor
+        for reactor: any GroupOwner
     ) {
         guard let receiver = transfers[group]?.receiver else { return }
         let machine: StateMachine
@@ -133,7 +133,7 @@ struct SnapshotIntake {
         _ chunk: ReceivedChunk,
         _ error: LogStoreError,
         _ group: GroupID,
-        _ reactor: Reactor
+        _ reactor: any GroupOwner
     ) {
         transfers[group] = nil
         var metadata: Logger.Metadata = ["group": "\(group.rawValue)"]
@@ -173,7 +173,7 @@ struct SnapshotIntake {
 
     /// Requests the snapshot again after a pause, so that the leader does not resend it in a tight
     /// loop.
-    private func retryLater(for chunk: ReceivedChunk, _ group: GroupID, _ reactor: Reactor) {
+    private func retryLater(for chunk: ReceivedChunk, _ group: GroupID, _ reactor: any GroupOwner) {
         reactor.loop.scheduleTask(in: .nanoseconds(Limits.snapshotRetryPause)) {
             reactor.notify(group) { $0.snapshotDamaged(chunk.mark.position) }
         }

@@ -14,21 +14,21 @@
 // snapshot contains the command.
 
 import Bytes
-import ClusterConfig
+package import ClusterConfig
 import LogStore
 import Logging
-import NodeBasics
+package import NodeBasics
 import NodeData
 import PeerWire
 import RaftCore
 
-struct CommandSkips {
+package struct CommandSkips {
     let configuration: ClusterConfiguration
     let node: NodeID
-    let directory: String
+    package let directory: String
 
     /// Returns the `check` of a command, for nodes with this `RestoreRecord.state`.
-    func check(of skip: SkippedCommand, after state: UInt64?) -> UInt32 {
+    package func check(of skip: SkippedCommand, after state: UInt64?) -> UInt32 {
         hash(skip, [state ?? 0])
     }
 
@@ -49,7 +49,7 @@ struct CommandSkips {
 
     /// Returns the items that this node has yet to execute, and changes nothing. Throws if one does
     /// not fit its data. An `isUnusedJoiner` has no entry, and will adopt the origin of its peers.
-    func pending(isUnusedJoiner: Bool) throws(StartError) -> ArraySlice<SkippedCommand> {
+    package func pending(isUnusedJoiner: Bool) throws(StartError) -> ArraySlice<SkippedCommand> {
         let all = configuration.skippedCommands
         guard !all.isEmpty else { return [] }
         var state = try RestoreRecord.read(in: directory)?.state

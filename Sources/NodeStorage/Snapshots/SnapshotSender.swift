@@ -3,6 +3,7 @@
 
 import LogStore
 import Logging
+import NodeBasics
 import RaftCore
 import Replica
 
@@ -35,7 +36,7 @@ struct SnapshotSender {
         }
     }
 
-    mutating func read(_ fetch: SnapshotFetch, _ group: GroupID, _ reactor: Reactor) {
+    mutating func read(_ fetch: SnapshotFetch, _ group: GroupID, _ reactor: any GroupOwner) {
         let now = MonotonicClock.now()
         closeStalledStreams(at: now)
         let stream = StreamGate.Stream(group: group, follower: fetch.follower)

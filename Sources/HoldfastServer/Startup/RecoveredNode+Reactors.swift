@@ -1,28 +1,15 @@
-// The data that startup has read from a directory (see `NodeRecovery`), and how the running parts
-// are created from it: one context for the node, and the reactors with their groups.
+// Creates the running parts from the recovered data: one context for the node, and the reactors.
 
 import ClusterConfig
 import LogStore
 import Logging
 import NIOCore
-import PeerWire
+import NodeStorage
 import RaftCore
 import Replica
-import Routing
 import Transport
 
-struct RecoveredNode {
-    var store: LogStore
-    var keys: NodeKeys
-    var hello: Hello
-    var admissions: PeerAdmissions
-    var bootstrap: BootstrapAgreement?
-    var foundersChecksum: UInt32 = 0
-    /// One for each group, in order.
-    var replicas: [Replica]
-    /// The groups in which this startup has skipped a command.
-    var groupsWithNewSkips: [GroupID] = []
-
+extension RecoveredNode {
     /// Creates a reactor for each of `loops`, and their shared context. Starts
     /// the disk and snapshot threads, but not the reactors.
     func makeReactors(

@@ -11,24 +11,28 @@
 // While the disk is full, the batches wait and nothing is acknowledged: a write that fails for lack
 // of space would be fatal.
 
-import ClusterStatus
-import LogStore
+package import ClusterStatus
+package import LogStore
 import NIOConcurrencyHelpers
 import NIOPosix
 import NodeBasics
-import RaftCore
+package import RaftCore
 import Replica
 
 /// One group's batch, and the reactor that waits for it.
-struct DiskBatch: Sendable {
-    var reactor: Reactor
+package struct DiskBatch: Sendable {
+    var reactor: any GroupOwner
     var group: GroupID
     var batch: PersistBatch
+
+    package init(reactor: any GroupOwner, group: GroupID, batch: PersistBatch) {
+        (self.reactor, self.group, self.batch) = (reactor, group, batch)
+    }
 }
 
 /// Confinement: mutable state outside the locks is accessed only on the pool's single thread,
 /// including in `close`.
-final class DiskThread: @unchecked Sendable {
+package final class DiskThread: @unchecked Sendable {
     private struct State {
         var waiting: [DiskBatch] = []
         /// Whether `work` is running or scheduled.
@@ -59,7 +63,7 @@ final class DiskThread: @unchecked Sendable {
     private var reusable = 0
     private var nextReusableCount = Instant.zero
 
-    init(store: LogStore, space: DiskSpace, keys: NodeKeys) {
+    package init(store: LogStore, space: DiskSpace, keys: NodeKeys) {
         self.store = store
         self.space = space
         self.keys = keys
@@ -69,7 +73,7 @@ final class DiskThread: @unchecked Sendable {
     }
 
     /// Queues batches, and wakes the thread even if there are none.
-    func submit(_ batches: [DiskBatch]) {
+    package func submit(_ batches: [DiskBatch]) {
         let mustStart = state.withLockedValue { state in
             state.waiting += batches
             defer { state.isRunning = true }
@@ -80,28 +84,28 @@ final class DiskThread: @unchecked Sendable {
 
     /// Wakes the thread, which checks the free space and writes the batches that waited for it.
     /// Called regularly.
-    func checkSpace() { submit([]) }
+    package func checkSpace() { submit([]) }
 
     /// Resumes cleaning if work remains and the thread is idle. Called each tick.
-    func continueCleaning() {
+    package func continueCleaning() {
         if state.withLockedValue({ $0.needsCleaning && !$0.isRunning }) { submit([]) }
     }
 
     /// Starts cleaning, which re-encrypts old data with the new keys.
-    func startCleaning() {
+    package func startCleaning() {
         state.withLockedValue { $0.needsCleaning = true }
         checkSpace()
     }
 
-    var storeTimes: Histogram { times.withLockedValue { $0 } }
+    package var storeTimes: Histogram { times.withLockedValue { $0 } }
 
     /// Returns the sums of the writes since the last call.
-    func takeWrites() -> (count: Int, milliseconds: Int, bytes: Int) {
+    package func takeWrites() -> (count: Int, milliseconds: Int, bytes: Int) {
         writes.withLockedValue { exchange(&$0, with: (0, 0, 0)) }
     }
 
     /// What the thread is doing now, for `DiskWatch`.
-    var position: DiskWatch.Position {
+    package var position: DiskWatch.Position {
         state.withLockedValue { DiskWatch.Position(store: $0.workCount, isBusy: $0.isRunning) }
     }
 
@@ -221,7 +225,7 @@ final class DiskThread: @unchecked Sendable {
 
     /// Waits for submitted batches, closes the store and ends the thread. Batches that wait for
     /// free space are dropped: they were never acknowledged.
-    func close() async throws {
+    package func close() async throws {
         state.withLockedValue { $0.isClosing = true }
         try await pool.runIfActive {
             self.state.withLockedValue { $0.isClosed = true }

@@ -8,15 +8,15 @@
 // - `level`, `free` and `spare` return the latest results. Any thread may read them without waiting
 //   for the disk.
 
-import ClusterConfig
+package import ClusterConfig
 import Glibc
 import LogStore
-import Logging
+package import Logging
 import NIOConcurrencyHelpers
-import NIOCore
-import Replica
+package import NIOCore
+package import Replica
 
-final class DiskSpace: Sendable {
+package final class DiskSpace: Sendable {
     private struct State {
         var watch = SpaceWatch()
         /// As of the latest check; `nil` if the disk does not report it.
@@ -37,7 +37,7 @@ final class DiskSpace: Sendable {
         case ballastNotRemoved
     }
 
-    let directory: String
+    package let directory: String
     private let ballastPath: String
     /// In bytes: below `low` no new data is accepted, below `reserve` nothing is written, and
     /// `ballast` is the size of the ballast.
@@ -47,7 +47,7 @@ final class DiskSpace: Sendable {
     private let state = NIOLockedValueBox(State())
 
     /// `measure` returns how many bytes can still be written below a path, which need not exist.
-    init(
+    package init(
         directory: String,
         marks: FreeSpaceThresholds,
         logger: Logger,
@@ -61,19 +61,19 @@ final class DiskSpace: Sendable {
     }
 
     /// The space that is left, as of the latest check.
-    var level: SpaceLevel { state.withLockedValue { $0.watch.level } }
+    package var level: SpaceLevel { state.withLockedValue { $0.watch.level } }
 
     /// Free bytes as of the latest check; `nil` if the disk does not report them.
-    var free: UInt64? { state.withLockedValue { $0.free } }
+    package var free: UInt64? { state.withLockedValue { $0.free } }
 
     /// Free bytes above the reserve, as of the latest check; `.max` if they are unknown.
-    var spare: Int {
+    package var spare: Int {
         guard let free else { return .max }
         return Int(clamping: free - min(free, thresholds.reserve))
     }
 
     /// Sets the size of the largest snapshot that may have to be written.
-    func expect(snapshotOf bytes: Int) {
+    package func expect(snapshotOf bytes: Int) {
         state.withLockedValue { $0.largestGroup = UInt64(clamping: bytes) }
     }
 
@@ -97,7 +97,7 @@ final class DiskSpace: Sendable {
     /// Waits until there is enough space to start, before anything in the directory is opened. The
     /// ballast and the files that startup removes count as free space, but both stay for now: the
     /// directory may turn out to belong to another node. `waiting` is called before each pause.
-    func waitForSpace(waiting: () -> Void = {}) async {
+    package func waitForSpace(waiting: () -> Void = {}) async {
         var secondsWaited = 0
         let ballastExists = FileStatus(ballastPath) != nil
         while true {

@@ -8,17 +8,17 @@
 //
 // A disk that hangs for `stopTicks` rarely recovers, and a supervisor can do more than the node.
 
-import NodeBasics
+package import NodeBasics
 
-struct DiskWatch {
-    enum Change: Hashable {
+package struct DiskWatch {
+    package enum Change: Hashable {
         case stalled
         case recovered
         case dead
     }
 
     /// What the disk thread is doing.
-    struct Position: Hashable {
+    package struct Position: Hashable {
         /// The sequence number of the current write or slice of log cleaning.
         var store: UInt64
         /// Whether the thread is working; `false` if it waits for work.
@@ -29,17 +29,17 @@ struct DiskWatch {
     private let stopTicks: Int
     private var last = Position(store: 0, isBusy: false)
     /// Consecutive ticks for which the thread was busy at the same position.
-    private(set) var ticks = 0
-    private(set) var isStalled = false
+    package private(set) var ticks = 0
+    package private(set) var isStalled = false
 
-    init(stallTicks: Int, stopTicks: Int) {
+    package init(stallTicks: Int, stopTicks: Int) {
         precondition(stallTicks >= 1 && stopTicks > stallTicks)
         self.stallTicks = stallTicks
         self.stopTicks = stopTicks
     }
 
     /// Returns the fatal error for a write that has hung for `milliseconds`.
-    static func fatalReason(after milliseconds: Int) -> FatalReason {
+    package static func fatalReason(after milliseconds: Int) -> FatalReason {
         .disk(
             """
             one write to the disk has hung for \(milliseconds) ms (timing.disk-stop). It may have \
@@ -50,7 +50,7 @@ struct DiskWatch {
     }
 
     /// Compares the thread's position with the one a tick ago. Returns what has changed, or `nil`.
-    mutating func update(_ position: Position) -> Change? {
+    package mutating func update(_ position: Position) -> Change? {
         defer { last = position }
         guard position.isBusy, position == last else {
             ticks = 0

@@ -6,18 +6,18 @@
 //
 // The file is never synced and may contain anything. It must never change the result of a command.
 
-import LogStore
-import RaftCore
-import Replica
+package import LogStore
+package import RaftCore
+package import Replica
 
 /// Unchecked: after `init`, only the reactor of a group uses that group's slot.
-final class ApplyRecord: @unchecked Sendable {
+package final class ApplyRecord: @unchecked Sendable {
     /// An entry at which the process has died, without applying it in between.
-    struct Deaths: Equatable {
-        var count: UInt64
-        var entry: LogPosition
+    package struct Deaths: Equatable {
+        package var count: UInt64
+        package var entry: LogPosition
         /// The command of the latest death; `nil` if that was before the entry's first command.
-        var offset: Int?
+        package var offset: Int?
     }
 
     private struct Place {
@@ -43,7 +43,7 @@ final class ApplyRecord: @unchecked Sendable {
     private let memory: UnsafeMutableRawBufferPointer
 
     /// Maps the file, and counts the deaths that the previous process has left in it.
-    init(directory: String, groupCount: Int) throws(LogStoreError) {
+    package init(directory: String, groupCount: Int) throws(LogStoreError) {
         memory = try MappedFile.map(directory + "/applying", bytes: groupCount * Self.slotBytes)
         for number in 0..<groupCount {
             let slot = slot(of: GroupID(UInt16(number)))
@@ -66,7 +66,7 @@ final class ApplyRecord: @unchecked Sendable {
         return bytes.baseAddress!.assumingMemoryBound(to: Slot.self)
     }
 
-    func record(_ step: ApplyStep, of group: GroupID) {
+    package func record(_ step: ApplyStep, of group: GroupID) {
         let slot = slot(of: group)
         switch step {
         case .entry(let entry):
@@ -88,7 +88,7 @@ final class ApplyRecord: @unchecked Sendable {
     }
 
     /// Returns the entry of the latest death, unless it has been applied since.
-    func suspectedEntry(of group: GroupID) -> LogPosition? {
+    package func suspectedEntry(of group: GroupID) -> LogPosition? {
         let slot = slot(of: group).pointee
         guard slot.deathCount > 0 else { return nil }
         return LogPosition(term: Term(slot.lastDeath.term), index: LogIndex(slot.lastDeath.index))
@@ -96,7 +96,7 @@ final class ApplyRecord: @unchecked Sendable {
 
     /// Returns the entry at which the process has died at least twice. One death says nothing: a
     /// busy node that is killed is often applying some entry.
-    func repeatedDeaths(of group: GroupID) -> Deaths? {
+    package func repeatedDeaths(of group: GroupID) -> Deaths? {
         let slot = slot(of: group).pointee
         guard slot.deathCount >= 2 else { return nil }
         let place = slot.lastDeath
@@ -109,5 +109,5 @@ final class ApplyRecord: @unchecked Sendable {
     }
 
     /// Forgets the deaths of a group, because their entry has changed.
-    func forgetDeaths(of group: GroupID) { slot(of: group).pointee.deathCount = 0 }
+    package func forgetDeaths(of group: GroupID) { slot(of: group).pointee.deathCount = 0 }
 }

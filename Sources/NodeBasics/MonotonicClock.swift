@@ -3,11 +3,11 @@
 // leader wakes up, since the other nodes may have elected a new leader.
 
 import Glibc
-import RaftCore
+package import RaftCore
 
-enum MonotonicClock {
+package enum MonotonicClock {
     /// Returns the nanoseconds since the host started.
-    static func now() -> Instant {
+    package static func now() -> Instant {
         var time = timespec()
         // This cannot fail: Linux has had this clock since 2.6.39, and the pointer is valid.
         clock_gettime(CLOCK_BOOTTIME, &time)
