@@ -52,9 +52,12 @@ let product = """
     NodeStorage: Bytes ClusterConfig ClusterStatus Fitness Keyspace LogStore NodeBasics NodeData \
         PeerWire RaftCore Replica Routing Sealing StateMachine Logging NIOConcurrencyHelpers \
         NIOCore NIOPosix
+    HttpPort: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace NodeBasics RaftCore \
+        Requests Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore \
+        NIOPosix
     HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands Fitness HoldfastWire \
-        Keyspace LogStore NodeBasics NodeData NodeStorage PeerWire RaftCore Replica Requests \
-        Routing Scripting Sealing Secrets SessionAPI StateMachine Transport Logging \
+        HttpPort Keyspace LogStore NodeBasics NodeData NodeStorage PeerWire RaftCore Replica \
+        Requests Routing Scripting Sealing Secrets StateMachine Transport Logging \
         NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
     holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
@@ -157,7 +160,7 @@ target("phones-example")?.path = "docs/examples/Phones"
 target("phones-example")?.exclude = ["backend.py", "TokenKeeper.swift"]
 target("PhoneTokens")?.path = "docs/examples/Phones"
 target("PhoneTokens")?.exclude = ["backend.py", "main.swift"]
-target("HoldfastServer")?.resources =
+target("HttpPort")?.resources =
     words(
         """
         dashboard.html dashboard.css dashboard.js applications.js attempts.js charts.js \
@@ -165,7 +168,7 @@ target("HoldfastServer")?.resources =
         sessions.js tiles.js verdict.js zones.js
         """
     )
-    .map { .embedInCode("Http/Dashboard/\($0)") }
+    .map { .embedInCode("Dashboard/\($0)") }
 target("RaftCoreTests")?.exclude = ["Transcripts"]
 target("RequestsTests")?.exclude = ["access.txt"]
 target("HoldfastServerTests")?.exclude = ["Http/access.txt"]

@@ -157,7 +157,7 @@ def check_page(text, tests):
 
 # The first table of LOG_PAGE must quote every warning and error that the LOGGING modules log, or its beginning.
 LOG_PAGE = "docs/reference/log-messages.md"
-LOGGING = {"ClusterStatus", "HoldfastServer", "NodeStorage", "Transport", "holdfastd"}
+LOGGING = {"ClusterStatus", "HoldfastServer", "HttpPort", "NodeStorage", "Transport", "holdfastd"}
 TEXT = r'"((?:\\.|[^"\\])*)"'
 LOG_CALL = re.compile(
     r"(?:logger\??\.error\(|\.(?:warning|critical)\(|\blog\(\s*\.(?:warning|error|critical),)"

@@ -4,6 +4,7 @@
 // not wait behind long pipelines.
 
 public import NIOCore
+package import RaftCore
 
 /// Inlinable, because generic code is not specialized across modules otherwise.
 @usableFromInline
@@ -34,4 +35,10 @@ package struct FairQueue<Element> {
         newcomersInRow = 0
         return busy.popFirst()
     }
+}
+
+/// A connection, or a call, that a reactor serves in rotation with the others.
+package protocol TurnTaker: AnyObject {
+    /// Does a short share of its work. Returns `true` if more may remain.
+    func serve(at now: Instant) -> Bool
 }

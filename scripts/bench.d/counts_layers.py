@@ -15,7 +15,7 @@ LAYERS = [
     ("crypto", r"CCryptoBoringSSL|^\$s(7Sealing|6Crypto|\d+CryptoBoringWrapper|10Randomness)"),
     ("secrets", r"^\$s7Secrets"),
     ("NIO", r"^\$s8NIOPosix|^\$s7NIOCore(?!10ByteBuffer|14CircularBuffer|\d+_?ByteBuffer)"),
-    ("HTTP", r"^\$s10SessionAPI|^\$s14HoldfastServer\d+(Http|ApiRoutes|LocalClient|LocalCall)"),
+    ("HTTP", r"^\$s10SessionAPI|^\$s8HttpPort|^\$s14HoldfastServer\d+(LocalClient|LocalCall)"),
     ("RESP", r"^\$s12HoldfastWire|^\$s8Commands"),
     ("peers", r"^\$s8PeerWire|^\$s14HoldfastServer\d+(Peer|Forwarder)|^\$s11NodeStorage\d+Peer"),
     ("log", r"^\$s8LogStore|^\$s11NodeStorage10DiskThread"),

@@ -4,10 +4,12 @@
 //
 // A call has the rights of its sender, so a route that checks too little is still refused.
 
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import Commands
 import HoldfastWire
+import HttpPort
 import NIOCore
 import NodeBasics
 import RaftCore
@@ -16,25 +18,35 @@ import Routing
 import StateMachine
 import Synchronization
 
-final class LocalClient: Sendable {
+final class LocalClient: NodeCalls {
     private let reactors: [Reactor]
+    private let node: NodeContext
 
-    init(_ reactors: [Reactor]) { self.reactors = reactors }
+    init(_ reactors: [Reactor]) { (self.reactors, node) = (reactors, reactors[0].node) }
 
-    func reactor(of loop: any EventLoop) -> Reactor { reactors.owner(of: loop) }
+    var localNode: NodeConfiguration { node.localNode }
+    var users: any NodeUsers { node.users }
+    var lowestLevel: ClusterLevel { node.board.lowestLevel }
+    var firstGroupLevel: ClusterLevel { node.board.snapshot()[0].level }
 
-    /// Runs a command. `done` gets its reply, on the reactor, or the reason why there is none
-    /// within `limit`. A write without a reply may still take effect.
+    func reactor(of loop: any EventLoop) -> any TurnQueue { reactors.owner(of: loop) }
+
+    func recordDenial(_ kind: SessionEvent.Kind, by user: ArraySlice<UInt8>, from address: String) {
+        node.recordDenial(kind, by: user, from: address)
+    }
+
+    func changeReplyBytes(by growth: Int) { node.httpReplyBytes.add(growth, ordering: .relaxed) }
+
     func call(
         _ arguments: [[UInt8]],
         within limit: Duration,
-        for exchange: HttpExchange? = nil,
+        for exchange: HttpExchange?,
         as sender: HttpSender,
-        inOwnTurn: Bool = false,
-        done: @escaping @Sendable (LocalCall.Outcome) -> Void
+        inOwnTurn: Bool,
+        done: @escaping @Sendable (CallOutcome) -> Void
     ) {
         let (frame, caller) = (RequestFrame(arguments: arguments), exchange?.request.caller)
-        let reactor = exchange.map { self.reactor(of: $0.loop) } ?? reactors[0]
+        let reactor = exchange.map { reactors.owner(of: $0.loop) } ?? reactors[0]
         if reactor.loop.inEventLoop, !inOwnTurn {
             LocalCall(frame, limit, caller, sender, done, reactor).start()
         } else {
@@ -44,30 +56,16 @@ final class LocalClient: Sendable {
         }
     }
 
-    /// Runs a command, and returns its reply; throws if there is none within `limit`.
-    func send(_ arguments: [String], within limit: Duration, as sender: HttpSender)
-        async throws(ProbeError) -> RESPValue
-    {
-        let outcome: LocalCall.Outcome = await withCheckedContinuation { result in
-            call(arguments.map { Array($0.utf8) }, within: limit, as: sender) {
-                result.resume(returning: $0)
-            }
-        }
-        return try outcome.get()
-    }
-
     /// Runs `body` on the reactor that owns a group.
     func withGroup(_ number: Int, _ body: @escaping @Sendable (LocalGroup) -> Void) {
         let group = GroupID(UInt16(number))
-        let reactor = reactors[reactors[0].node.board.directory[group].reactor]
+        let reactor = reactors[node.board.directory[group].reactor]
         reactor.loop.execute { body(reactor.localGroup(group)) }
     }
 }
 
 /// One call, on its reactor.
 final class LocalCall: DispatchClient, TurnTaker {
-    typealias Outcome = Result<RESPValue, ProbeError>
-
     static let stopping = ProbeError("the node is stopping")
     private static let needsConnection = RESPValue.error("ERR this command needs a connection")
 
@@ -82,14 +80,14 @@ final class LocalCall: DispatchClient, TurnTaker {
     /// `nil` once a timer is set for it.
     private var deadline: NIODeadline?
     /// `nil` once the call has ended.
-    private var done: ((Outcome) -> Void)?
+    private var done: ((CallOutcome) -> Void)?
 
     fileprivate init(
         _ frame: RequestFrame,
         _ limit: Duration,
         _ caller: Caller?,
         _ sender: HttpSender,
-        _ done: @escaping (Outcome) -> Void,
+        _ done: @escaping (CallOutcome) -> Void,
         _ reactor: Reactor
     ) {
         self.frame = frame
@@ -215,7 +213,7 @@ final class LocalCall: DispatchClient, TurnTaker {
     func closeWhenDone() {}
 
     /// Returns the outcome to the caller. A later reply is dropped.
-    private func end(_ outcome: Outcome) {
+    private func end(_ outcome: CallOutcome) {
         dispatcher.close()
         done.take()?(outcome)
     }

@@ -7,6 +7,7 @@ import Bytes
 import ClusterStatus
 import Commands
 import HoldfastWire
+import HttpPort
 import Keyspace
 import NodeBasics
 import RaftCore

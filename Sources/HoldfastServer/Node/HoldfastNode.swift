@@ -16,6 +16,7 @@
 //     4. Stop the reactors, finish the queued writes, and close the log.
 
 import ClusterConfig
+import HttpPort
 import LogStore
 package import Logging
 import NIOConcurrencyHelpers
@@ -68,6 +69,7 @@ package struct HoldfastNode: Service {
         let http = HttpServer(
             gateway: configuration.gateway,
             connectionsMax: configuration.limits.httpConnectionsMax,
+            fitting: { OpenFiles.process.httpConnectionsMax(besideClients: $0) },
             logger
         )
         // They end with the process, because HTTP requests may be running until then.

@@ -9,6 +9,7 @@ import ClusterConfig
 import ClusterStatus
 import Commands
 import HoldfastWire
+import HttpPort
 import LogStore
 import Logging
 import NIOConcurrencyHelpers

@@ -28,12 +28,6 @@ import Replica
 import Requests
 import StateMachine
 
-/// A connection, or a call, that a reactor serves in rotation with the others.
-protocol TurnTaker: AnyObject {
-    /// Does a short share of its work. Returns `true` if more may remain.
-    func serve(at now: Instant) -> Bool
-}
-
 extension Reactor {
     func turn() {
         isTurnScheduled = false

@@ -3,6 +3,7 @@
 // It must never return a secret, a session's id, a subject, or the address of a client.
 
 import HoldfastWire
+import HttpPort
 import Logging
 import NIOConcurrencyHelpers
 import Sealing

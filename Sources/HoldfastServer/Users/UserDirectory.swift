@@ -3,6 +3,7 @@
 // a "slow" verifier is deliberately expensive to check (`PasswordVerifier`).
 
 import Commands
+import HttpPort
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
@@ -262,6 +263,38 @@ final class UserDirectory: Sendable {
             return state.checks.removeValue(forKey: check) ?? []
         }
         for promise in waiting { promise.succeed(match) }
+    }
+}
+
+extension UserDirectory: NodeUsers {
+    func logIn(
+        _ readings: [HttpLogin.Reading],
+        on loop: any EventLoop,
+        done: @escaping @Sendable (HttpLogin.Outcome) -> Void
+    ) {
+        // A wrong reading is refused slowly, and must not delay the right one at each request.
+        for (name, password) in readings {
+            if let user = recognize(name, password) { return done(.accepted(user)) }
+        }
+        checkInTurn(readings[...], on: loop, done)
+    }
+
+    /// Tries one reading of the credentials after the other.
+    private func checkInTurn(
+        _ readings: ArraySlice<HttpLogin.Reading>,
+        on loop: any EventLoop,
+        _ done: @escaping @Sendable (HttpLogin.Outcome) -> Void
+    ) {
+        guard let (name, password) = readings.first else { return done(.refused) }
+        @Sendable func checked(_ user: User?) {
+            guard let user else { return checkInTurn(readings.dropFirst(), on: loop, done) }
+            done(.accepted(user))
+        }
+        switch check(name, password, on: loop) {
+        case .checked(let user): checked(user)
+        case .later(let user): user.whenComplete { checked(try? $0.get()) }
+        case .tooMany: done(.tooMany)
+        }
     }
 }
 

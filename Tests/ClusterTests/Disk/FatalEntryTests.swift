@@ -8,6 +8,7 @@ import HoldfastWire
 import Keyspace
 import LogStore
 import Logging
+import NodeBasics
 import NodeData
 import RaftCore
 import Sealing

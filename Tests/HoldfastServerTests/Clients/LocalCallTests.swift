@@ -14,6 +14,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 @testable import Replica
 @testable import Requests
 
@@ -71,7 +72,7 @@ struct LocalCallTests {
     func largeReplies() {
         let held = ReplyReservation(
             bytes: HoldfastServer.Limits.httpLargeRepliesBytesMax + 1,
-            at: bench.node
+            at: LocalClient(bench.reactors)
         )
         #expect(call("HGET a b", answer: large)?.asError?.code == "OVERLOADED")
         #expect(call("HGET a b", answer: .null) == .null)

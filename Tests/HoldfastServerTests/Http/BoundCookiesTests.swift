@@ -10,6 +10,7 @@ import Testing
 
 @testable import ClusterConfig
 @testable import HoldfastServer
+@testable import HttpPort
 
 @Suite("Cookies that are bound to a browser")
 struct BoundCookiesTests {

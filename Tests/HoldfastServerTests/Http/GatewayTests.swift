@@ -6,6 +6,7 @@ import HoldfastWire
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 
 @Suite("The gateway for reverse proxies")
 struct GatewayTests {

@@ -16,6 +16,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 @testable import SessionAPI
 
 @Suite("Access by HTTP")

@@ -5,6 +5,7 @@ import RaftCore
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 
 @Suite("HTTP connections")
 struct HttpConnectionsTests {

@@ -6,6 +6,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 
 extension HttpParser {
     /// Returns the requests in `pieces`, and the status of the error that ended them, if any.

@@ -8,6 +8,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 @testable import Requests
 
 @Suite("HTTP routes")
@@ -40,7 +41,7 @@ struct HttpRoutesTests {
     @Test("a starting node does not guess the application of a trusted proxy")
     func unknownApplications() throws {
         let bench = try TestNode(peers: [5, 6])
-        let node = bench.reactor.node
+        let node = LocalClient(bench.reactors)
         let request = try HttpRequest.get("/", "Authorization: Basic YTpi")
         for stage in [NodeStage.starting, .member] {
             bench.setAccess(stage, .users)

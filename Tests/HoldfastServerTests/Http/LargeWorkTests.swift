@@ -9,6 +9,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 
 @Suite("Large HTTP requests and replies")
 struct LargeWorkTests {

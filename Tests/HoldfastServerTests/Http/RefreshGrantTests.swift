@@ -10,6 +10,7 @@ import Testing
 
 @testable import HoldfastServer
 @testable import HoldfastTesting
+@testable import HttpPort
 
 @Suite("The OAuth routes of the gateway")
 struct RefreshGrantTests {

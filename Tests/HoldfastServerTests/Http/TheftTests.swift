@@ -6,6 +6,7 @@ import HoldfastWire
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 
 @Suite("Signs of a theft")
 struct TheftTests {

@@ -8,6 +8,7 @@ import HoldfastWire
 import Logging
 import NIOCore
 import NIOEmbedded
+import NodeBasics
 import RaftCore
 import Replica
 import Sealing

@@ -13,6 +13,7 @@ import Testing
 @testable import ClusterConfig
 @testable import HoldfastServer
 @testable import HoldfastTesting
+@testable import HttpPort
 
 final class TokenSite {
     var gateway = Gateway()

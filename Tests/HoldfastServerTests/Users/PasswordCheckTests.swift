@@ -10,6 +10,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import HttpPort
 
 @Suite("Slow password checks")
 struct PasswordCheckTests {
@@ -38,7 +39,7 @@ struct PasswordCheckTests {
         let header = "Authorization: Basic " + Data(credentials.utf8).base64EncodedString()
         let readings = HttpLogin.readings(of: try .get("/", header), from: .formEncodedBasic, users)
         let outcome = loop.makePromise(of: HttpLogin.Outcome.self)
-        HttpLogin.logIn(readings, users, on: loop) { outcome.succeed($0) }
+        users.logIn(readings, on: loop) { outcome.succeed($0) }
         guard case .accepted(let user) = try await outcome.futureResult.get() else { return nil }
         return String(decoding: user.name, as: UTF8.self)
     }

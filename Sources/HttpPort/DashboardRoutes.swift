@@ -3,7 +3,7 @@
 import Bytes
 import ClusterStatus
 import Commands
-import HoldfastWire
+package import HoldfastWire
 import StateMachine
 
 enum Page: String, CaseIterable {
@@ -62,13 +62,13 @@ struct DashboardRoutes {
         }
         guard let observed = server.node else {
             return page == .metrics
-                ? HttpReply(Metrics.starting, type: Metrics.type)
+                ? HttpReply(MetricsOutput.starting, type: MetricsOutput.type)
                 : HttpReply(.serviceUnavailable, "starting: the node reads its data\n")
         }
         guard let body = page.hasBody ? String(validating: request.body, as: UTF8.self) : "" else {
             return HttpReply(.badRequest, "the body is not UTF-8\n")
         }
-        return switch await HttpLogin(observed.context).check(request, page.access) {
+        return switch await HttpLogin(observed.client).check(request, page.access) {
         case .refused(let reply): reply
         case .accepted(let sender): await serve(page, body, at: observed, to: sender)
         }
@@ -77,9 +77,9 @@ struct DashboardRoutes {
     private func replyWithoutLogin(for page: Page) async -> HttpReply? {
         switch page {
         case .liveness: Health(server.stage).liveness
-        case .readiness: await Health(server.stage).readiness { await $0.notReadyReason.value() }
+        case .readiness: await Health(server.stage).readiness { await $0.notReadyReason() }
         case .proxyReadiness:
-            await Health(server.stage).readiness { await $0.cannotCheckReason.value() }
+            await Health(server.stage).readiness { await $0.cannotCheckReason() }
         // These files are part of the published source.
         case .script: Dashboard.script
         case .style: Dashboard.style
@@ -90,7 +90,7 @@ struct DashboardRoutes {
     private func serve(
         _ page: Page,
         _ body: String,
-        at observed: ObservedNode,
+        at observed: any NodeReports,
         to sender: HttpSender
     ) async -> HttpReply {
         func read(_ arguments: String...) async -> HttpReply {
@@ -103,19 +103,19 @@ struct DashboardRoutes {
             ]
             return await run(arguments, at: observed, as: sender, isWrite: true)
         }
-        let node = observed.context
         return switch page {
         case .liveness, .readiness, .proxyReadiness, .script, .style: Self.notFound
         case .dashboard: Dashboard.page
-        case .metrics: HttpReply(Metrics(of: node, server).text, type: Metrics.type)
-        case .status: json(node.report().json)
-        case .cluster: json(await observed.cluster.value().json)
-        case .viewer: json(node.viewerJSON(isOperator: sender.user?.role.allows(.admin) != false))
-        case .history: json(await node.historyJSON())
+        case .metrics: HttpReply(observed.metrics(with: server), type: MetricsOutput.type)
+        case .status: json(observed.statusJSON())
+        case .cluster: json(await observed.clusterJSON())
+        case .viewer:
+            json(observed.viewerJSON(isOperator: sender.user?.role.allows(.admin) != false))
+        case .history: json(await observed.historyJSON())
         case .policies: await read("HOLDFAST", "POLICY", "LIST")
         case .applications: await read("HOLDFAST", "APPS", "LIST")
         case .rules: await read("HOLDFAST", "SESSION-KEYS", "LIST")
-        case .events: HttpReply(await observed.events.value(), type: "application/json")
+        case .events: HttpReply(await observed.recentEvents(), type: "application/json")
         case .listSessions: await read("SESSION", "LIST", body)
         case .sessionHistory: await read("SESSION", "HISTORY", body)
         case .endSession: await end(by: "REVOKE")
@@ -130,7 +130,7 @@ struct DashboardRoutes {
     /// Runs a command, and returns its reply as JSON.
     private func run(
         _ arguments: [String],
-        at observed: ObservedNode,
+        at observed: any NodeReports,
         as sender: HttpSender,
         isWrite: Bool
     ) async
@@ -155,7 +155,7 @@ struct DashboardRoutes {
 }
 
 extension JSON {
-    init(_ value: RESPValue) {
+    package init(_ value: RESPValue) {
         switch value {
         case .integer(let number): self = .integer(number)
         case .bulk(let bytes): self = .text(String(decoding: bytes, as: UTF8.self))

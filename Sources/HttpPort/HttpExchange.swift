@@ -11,14 +11,14 @@
 import Bytes
 import ClusterConfig
 import Commands
-import NIOCore
+package import NIOCore
 import Requests
 
 /// A request that waits for its reply. Any thread may work on it.
-final class HttpExchange: Sendable {
-    let request: HttpRequest
+package final class HttpExchange: Sendable {
+    package let request: HttpRequest
     let server: HttpServer
-    let loop: any EventLoop
+    package let loop: any EventLoop
     private let deliver: @Sendable (HttpReply) -> Void
 
     /// `deliver` gets the reply once, on `loop`.
@@ -75,22 +75,22 @@ final class HttpExchange: Sendable {
     /// proxy would send its users to the login page, although the proxy is at fault.
     @inline(__always)
     private func admitProxy(
-        _ serve: @escaping @Sendable (ObservedNode, Gateway, HttpSender) -> Void,
+        _ serve: @escaping @Sendable (any NodeReports, Gateway, HttpSender) -> Void,
         else refuse: @escaping @Sendable (String) -> Void
     ) {
         guard let (observed, settings) = server.nodeAndGateway else { return refuse("starting") }
         var gateway = settings
         // A setting that comes before the upgrade must not fail each check and refresh.
-        if gateway.placeHeader != nil, !observed.context.board.lowestLevel.has(.places) {
+        if gateway.placeHeader != nil, !observed.client.lowestLevel.has(.places) {
             gateway.placeHeader = nil
         }
         if gateway.trusts(ArraySlice(request.address.utf8)) {
-            return switch HttpLogin(observed.context).check(trusted: request) {
+            return switch HttpLogin(observed.client).check(trusted: request) {
             case .accepted(let sender): serve(observed, gateway, sender)
             case .refused(let refusal): refuse(String(String(buffer: refusal.body).dropLast()))
             }
         }
-        HttpLogin(observed.context).check(request, .checker, at: .gateway, on: loop) {
+        HttpLogin(observed.client).check(request, .checker, at: .gateway, on: loop) {
             [self, gateway] decision in
             switch decision {
             case .accepted(let sender):

@@ -5,10 +5,6 @@
 // - `/readyz` fails, with the reason, while this node would not serve clients.
 // - `/auth/ready` fails while a proxy should ask another node about sessions.
 
-import NIOConcurrencyHelpers
-import NodeBasics
-import RaftCore
-
 struct Health {
     private let stage: HttpServer.Stage
 
@@ -16,18 +12,13 @@ struct Health {
 
     var liveness: HttpReply {
         guard case .running(let observed) = stage else { return HttpReply("alive\n") }
-        let node = observed.context
-        let now = MonotonicClock.now()
-        let stuck = node.meters.indices.filter { index in
-            let last = node.meters[index].counts.withLockedValue(\.lastTick)
-            return last != .zero && now.milliseconds(since: last) > Limits.stuckMilliseconds
-        }
+        let stuck = observed.stuckLoops
         guard !stuck.isEmpty else { return HttpReply("alive\n") }
         let numbers = stuck.map { "\($0)" }.joined(separator: ", ")
         return HttpReply(.serviceUnavailable, "event loops do not run: \(numbers)\n")
     }
 
-    func readiness(_ reason: (ObservedNode) async -> String?) async -> HttpReply {
+    func readiness(_ reason: (any NodeReports) async -> String?) async -> HttpReply {
         let problem =
             switch stage {
             case .starting: "starting: the node reads its data"

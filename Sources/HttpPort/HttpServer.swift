@@ -3,21 +3,21 @@
 // has no quorum. It shares the event loops of the reactors, so a check crosses no thread, and its
 // requests take their turns with those of RESP clients.
 
-import ClusterConfig
-import Logging
+package import ClusterConfig
+package import Logging
 import NIOConcurrencyHelpers
 import NIOCore
-import NIOPosix
-import NodeBasics
-import Transport
+package import NIOPosix
+package import NodeBasics
+package import Transport
 
-final class HttpServer: Sendable {
-    enum Stage: Sendable {
+package final class HttpServer: Sendable {
+    package enum Stage: Sendable {
         /// The node reads its data.
         case starting
-        case running(ObservedNode)
+        case running(any NodeReports)
         /// The node drains, or transfers its leaderships to other nodes.
-        case stopping(ObservedNode)
+        case stopping(any NodeReports)
     }
 
     private struct State {
@@ -34,21 +34,28 @@ final class HttpServer: Sendable {
 
     let connections = HttpConnections()
     let wastedRequests = NIOLockedValueBox(WastedRequests())
+    private let fitting: @Sendable (Int) -> Int
     private let logger: Logger
     private let logLimiter = LogRateLimiter()
     private let state: NIOLockedValueBox<State>
 
-    init(gateway: Gateway = Gateway(), connectionsMax: Int, _ logger: Logger) {
+    /// `fitting` returns how many connections the open files allow beside so many RESP clients.
+    package init(
+        gateway: Gateway = Gateway(),
+        connectionsMax: Int,
+        fitting: @escaping @Sendable (Int) -> Int = { _ in .max },
+        _ logger: Logger
+    ) {
         state = NIOLockedValueBox(State(gateway: gateway, configuredLimit: connectionsMax))
-        self.logger = logger
+        (self.fitting, self.logger) = (fitting, logger)
     }
 
     /// Applies new settings, from the next request on.
-    func apply(_ gateway: Gateway, connectionsMax: Int) {
+    package func apply(_ gateway: Gateway, connectionsMax: Int) {
         state.withLockedValue { ($0.gateway, $0.configuredLimit) = (gateway, connectionsMax) }
     }
 
-    func listen(
+    package func listen(
         _ ports: inout Ports,
         _ encryption: Encryption,
         on loops: MultiThreadedEventLoopGroup
@@ -70,16 +77,16 @@ final class HttpServer: Sendable {
         state.withLockedValue { ($0.listeners, $0.sweep) = (listeners, sweep) }
     }
 
-    var stage: Stage {
+    package var stage: Stage {
         get { state.withLockedValue { $0.stage } }
         set { state.withLockedValue { $0.stage = newValue } }
     }
 
     /// The running node; `nil` during startup.
-    var node: ObservedNode? { nodeAndGateway?.node }
+    var node: (any NodeReports)? { nodeAndGateway?.node }
 
     /// What a session check needs, for the price of one lock.
-    var nodeAndGateway: (node: ObservedNode, gateway: Gateway)? {
+    var nodeAndGateway: (node: any NodeReports, gateway: Gateway)? {
         state.withLockedValue { state in
             switch state.stage {
             case .starting: nil
@@ -93,12 +100,12 @@ final class HttpServer: Sendable {
     }
 
     /// Marks the node as not ready. The server still answers, but without keep-alive.
-    func stop() {
+    package func stop() {
         if case .running(let observed) = stage { stage = .stopping(observed) }
     }
 
     /// Closes the port, and each connection once its request is answered.
-    func close() {
+    package func close() {
         let (listeners, sweep) = state.withLockedValue { state in
             defer { (state.listeners, state.sweep) = ([], nil) }
             return (state.listeners, state.sweep)
@@ -131,10 +138,7 @@ final class HttpServer: Sendable {
     private var configuredLimit: Int { state.withLockedValue { $0.configuredLimit } }
 
     /// The configured limit, or fewer if the limit of open files leaves no more.
-    var connectionsMax: Int {
-        let clients = node?.context.board.clientCounts.clients ?? 0
-        return min(configuredLimit, OpenFiles.process.httpConnectionsMax(besideClients: clients))
-    }
+    var connectionsMax: Int { min(configuredLimit, fitting(node?.clientCount ?? 0)) }
 
     func opened(_ connection: HttpConnection) {
         connections.add(connection)
@@ -153,7 +157,7 @@ final class HttpServer: Sendable {
     private func enforceLimit() {
         let limit = connectionsMax
         let surplus = connections.takeSurplus(over: limit)
-        node?.context.board.httpConnections = connections.counts.open
+        node?.record(httpConnections: connections.counts.open)
         for connection in surplus { connection.finish() }
         guard !surplus.isEmpty, logLimiter.shouldLog("limit", at: .now()) else { return }
         logger.warning(

@@ -5,6 +5,7 @@ import ClusterConfig
 import NIOCore
 import NodeBasics
 import RaftCore
+import Requests
 import SessionAPI
 import Synchronization
 
@@ -29,7 +30,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     private let isLocal: Bool
     private var parser = HttpParser()
     /// `nil` while the node starts.
-    private var reactor: Reactor?
+    private var reactor: (any TurnQueue)?
     private var isQueued = false
     private var isAnswering = false
     /// A large reply whose socket can take the next slice of its body.

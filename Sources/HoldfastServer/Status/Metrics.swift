@@ -5,21 +5,13 @@ import Bytes
 import ClusterConfig
 import ClusterStatus
 import Fitness
+import HttpPort
 import NIOConcurrencyHelpers
 import RaftCore
 import StateMachine
 import Synchronization
 
 struct Metrics {
-    static let type = "text/plain; version=0.0.4; charset=utf-8"
-
-    /// The metrics while the node reads its data.
-    static var starting: String {
-        var output = MetricsOutput()
-        output.gauge("holdfast_starting", "1 while the node reads its data.", 1)
-        return output.text
-    }
-
     private let node: NodeContext
     private let report: NodeReport
     private var output = MetricsOutput()
@@ -30,11 +22,11 @@ struct Metrics {
         writeNode()
         writeResources()
         writeRequests()
-        write(http)
+        output.write(http)
         writeSessions()
         writeApplications()
         writeGroups()
-        output.write(ProcessStatistics.read())
+        write(ProcessStatistics.read())
     }
 
     var text: String { output.text }
@@ -232,61 +224,6 @@ struct Metrics {
         }
     }
 
-    private mutating func write(_ http: HttpServer) {
-        let counts = http.connections.counts
-        output.gauge("holdfast_http_connections", "Connections to the HTTP port.", counts.open)
-        output.gauge(
-            "holdfast_http_connections_limit",
-            "limits.http-connections, or fewer if the limit of open files leaves no more.",
-            http.connectionsMax
-        )
-        output.counter(
-            "holdfast_http_connections_dropped_total",
-            "HTTP connections that were closed because of the limit.",
-            counts.dropped
-        )
-        output.counter(
-            "holdfast_http_unreadable_requests_total",
-            "HTTP requests that were malformed or too large.",
-            counts.unreadable
-        )
-        let checks = http.checks
-        output.family(
-            "holdfast_gateway_checks_total",
-            .counter,
-            "Session checks for reverse proxies, by the status of the reply."
-        ) { family in
-            for status in [HttpStatus.ok, .unauthorized, .forbidden, .serviceUnavailable] {
-                family.sample(["status": "\(status.rawValue)"], checks[status] ?? 0)
-            }
-        }
-        let replies = http.apiReplies
-        output.family("holdfast_api_replies_total", .counter, "Replies of the HTTP API, by status.")
-        { family in
-            for status in HttpStatus.allCases
-            where ![.headersTooLarge, .payloadTooLarge, .tooManyRequests].contains(status) {
-                family.sample(["status": "\(status.rawValue)"], replies[status] ?? 0)
-            }
-        }
-        writeTokenReplies(http.tokenReplies)
-    }
-
-    private mutating func writeTokenReplies(_ replies: [TokenRoute: [HttpStatus: Int]]) {
-        output.family(
-            "holdfast_gateway_token_replies_total",
-            .counter,
-            "Replies to apps and browsers that refresh, bind or revoke, by route and status."
-        ) { family in
-            for route in TokenRoute.allCases {
-                for status in HttpStatus.allCases {
-                    let count = replies[route]?[status] ?? 0
-                    guard count > 0 || [.ok, .serviceUnavailable].contains(status) else { continue }
-                    family.sample(["route": route.rawValue, "status": "\(status.rawValue)"], count)
-                }
-            }
-        }
-    }
-
     private mutating func writeSessions() {
         output.gauge("holdfast_sessions", "Sessions of the groups led here.", report.sessions)
         let led = node.board.snapshot().filter { $0.role == .leader }
@@ -395,6 +332,23 @@ struct Metrics {
             "holdfast_groups_repairing",
             "Groups in which this node does not vote, since it has lost a part of their log.",
             report.repairing
+        )
+    }
+
+    private mutating func write(_ statistics: ProcessStatistics) {
+        output.gauge(
+            "process_resident_memory_bytes",
+            "Memory of the process that is in RAM.",
+            statistics.residentBytes
+        )
+        output.family("process_cpu_seconds_total", .counter, "CPU time of the process.") {
+            $0.sample([:], microseconds: statistics.cpuMicroseconds)
+        }
+        output.gauge("process_open_fds", "Open files and connections.", statistics.openFiles)
+        output.gauge(
+            "process_max_fds",
+            "Limit of open files and connections.",
+            statistics.openFilesMax
         )
     }
 }

@@ -11,6 +11,7 @@ import Commands
 import HoldfastWire
 import Keyspace
 import NIOCore
+import NodeBasics
 import Secrets
 import SessionAPI
 
@@ -82,7 +83,7 @@ struct ApiRoutes {
     }
 
     /// Checks what all operations share, and returns the node.
-    private func check(type: StaticString) throws(Problem) -> ObservedNode {
+    private func check(type: StaticString) throws(Problem) -> any NodeReports {
         let headers = request.headers
         guard headers["Origin"].isEmpty,
             headers["Sec-Fetch-Site"].allSatisfy({ $0.equals(ignoringCase: "none") })
@@ -109,14 +110,14 @@ struct ApiRoutes {
     }
 
     private func run(
-        at node: ObservedNode,
+        at node: any NodeReports,
         _ access: Access,
         _ source: HttpLogin.Source,
         _ endpoint: Endpoint? = nil,
         arguments: @escaping @Sendable () throws(Problem) -> [[UInt8]],
         body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
     ) {
-        HttpLogin(node.context).check(request, access, from: source, on: exchange.loop) {
+        HttpLogin(node.client).check(request, access, from: source, on: exchange.loop) {
             decision in
             let sender: HttpSender
             switch decision {
@@ -132,7 +133,7 @@ struct ApiRoutes {
                     }
                     node.client.call(command, within: Limits.apiTimeout, for: exchange, as: sender)
                     {
-                        reply(for: $0, at: node.context, body)
+                        reply(for: $0, at: node.client, body)
                     }
                 } catch {
                     refuse(error)
@@ -142,8 +143,8 @@ struct ApiRoutes {
     }
 
     private func reply(
-        for result: LocalCall.Outcome,
-        at node: NodeContext,
+        for result: CallOutcome,
+        at node: any NodeCalls,
         _ body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
     ) {
         let value =

@@ -24,7 +24,7 @@ enum LargeWork {
 
 extension RESPValue {
     /// Whether the reply must not become JSON on an event loop. Looks only at its beginning.
-    var isLarge: Bool {
+    package var isLarge: Bool {
         // For the name and the punctuation of each value.
         let valueBytes = 64
         let size = ReplyFootprint(of: self, visitsMax: Limits.httpReplyBytesOnLoop / valueBytes)
@@ -34,10 +34,10 @@ extension RESPValue {
 
 /// Counts the memory of a large reply, from its command's end until the socket has taken it.
 final class ReplyReservation: Sendable {
-    private let node: NodeContext
+    private let node: any NodeCalls
     private let bytes = Atomic(0)
 
-    init(bytes: Int, at node: NodeContext) {
+    init(bytes: Int, at node: any NodeCalls) {
         self.node = node
         resize(to: bytes)
     }
@@ -45,9 +45,6 @@ final class ReplyReservation: Sendable {
     deinit { resize(to: 0) }
 
     func resize(to count: Int) {
-        node.httpReplyBytes.add(
-            count - bytes.exchange(count, ordering: .relaxed),
-            ordering: .relaxed
-        )
+        node.changeReplyBytes(by: count - bytes.exchange(count, ordering: .relaxed))
     }
 }

@@ -83,12 +83,12 @@ struct TokenRoutes {
     let exchange: HttpExchange
     let start = MonotonicClock.now()
 
-    func run(at node: ObservedNode, _ gateway: Gateway, as proxy: HttpSender) {
+    func run(at node: any NodeReports, _ gateway: Gateway, as proxy: HttpSender) {
         do {
             let request = try route.read(
                 exchange.request,
                 gateway,
-                level: node.context.board.snapshot()[0].level
+                level: node.client.firstGroupLevel
             )
             let token = request.token
             guard
@@ -117,7 +117,7 @@ struct TokenRoutes {
     private func write(
         _ request: any TokenRequest,
         for sender: WastedRequests.Sender,
-        at node: ObservedNode,
+        at node: any NodeReports,
         as proxy: HttpSender
     ) {
         guard exchange.server.wastedRequests.withLockedValue({ $0.allows(sender) }) else {
@@ -137,7 +137,7 @@ struct TokenRoutes {
 
     private func call(
         _ command: [[UInt8]],
-        at node: ObservedNode,
+        at node: any NodeReports,
         as proxy: HttpSender,
         inOwnTurn: Bool = false,
         done: @escaping @Sendable (RESPValue) -> Void

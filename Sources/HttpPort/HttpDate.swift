@@ -1,6 +1,7 @@
 // Formats the header Date (RFC 9110 5.6.7), at most once a second.
 
 import Glibc
+import NodeBasics
 import Synchronization
 
 enum HttpDate {

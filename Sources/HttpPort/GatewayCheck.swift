@@ -20,14 +20,14 @@ import NodeBasics
 import RaftCore
 
 final class GatewayCheck: Sendable {
-    private let observed: ObservedNode
+    private let observed: any NodeReports
     private let exchange: HttpExchange
     private let start = MonotonicClock.now()
     private let settings: Gateway
     private let sender: HttpSender
 
     init(
-        _ observed: ObservedNode,
+        _ observed: any NodeReports,
         _ settings: Gateway,
         _ sender: HttpSender,
         _ exchange: HttpExchange

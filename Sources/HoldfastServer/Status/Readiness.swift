@@ -5,6 +5,7 @@ import ClusterConfig
 import ClusterStatus
 import Fitness
 import HoldfastWire
+import HttpPort
 import NIOConcurrencyHelpers
 import RaftCore
 import Requests
@@ -31,7 +32,7 @@ struct Readiness {
             return "no leader in groups \(numbers)"
         }
         guard node.users.access.stage != .starting else { return HttpLogin.usersUnknown }
-        let failed = await failedReads(within: Limits.probeTimeout, except: leaderless)
+        let failed = await failedReads(within: HttpPort.Limits.probeTimeout, except: leaderless)
         return isPlaced && failed.count + leaderless.count < count ? nil : failed.first?.reason
     }
 

@@ -8,6 +8,7 @@ import Bytes
 import ClusterStatus
 import Commands
 import HoldfastWire
+import HttpPort
 import NIOCore
 import NIOPosix
 import RaftCore
@@ -105,7 +106,7 @@ struct RecentEvents: Sendable {
         let slot = node.board.directory.slots(ofGroup: group).lowerBound
         return try? await client.send(
             ["HOLDFAST", "RECENT", "\(slot)"],
-            within: Limits.probeTimeout,
+            within: HttpPort.Limits.probeTimeout,
             as: .node
         )
     }
@@ -114,7 +115,9 @@ struct RecentEvents: Sendable {
     private func readReplica(of group: Int) async -> RESPValue? {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let result = loop.makePromise(of: StateMachine?.self)
-        let timeout = loop.scheduleTask(in: TimeAmount(Limits.probeTimeout)) { result.succeed(nil) }
+        let timeout = loop.scheduleTask(in: TimeAmount(HttpPort.Limits.probeTimeout)) {
+            result.succeed(nil)
+        }
         defer { timeout.cancel() }
         client.withGroup(group) { result.succeed($0.replica.machine) }
         // The search runs on a copy, outside the reactor.

@@ -4,20 +4,19 @@
 import Bytes
 import ClusterConfig
 import ClusterStatus
+import HttpPort
+import NIOConcurrencyHelpers
 import NodeBasics
 import RaftCore
 
-final class ObservedNode: Sendable {
-    let context: NodeContext
-    let client: LocalClient
-    /// The newest events of the cluster, as JSON.
-    let events: Batched<String>
+final class ObservedNode: NodeReports {
+    let client: any NodeCalls
+    private let context: NodeContext
+    private let events: Batched<String>
     /// The reports of all nodes.
-    let cluster: Cached<ClusterStatus>
-    /// Why this node could not serve clients now; `nil` if it could.
-    let notReadyReason: Cached<String?>
-    /// Why a proxy should ask another node about sessions; `nil` if it can ask this one.
-    let cannotCheckReason: Cached<String?>
+    private let cluster: Cached<ClusterStatus>
+    private let notReady: Cached<String?>
+    private let cannotCheck: Cached<String?>
 
     init(_ context: NodeContext, _ client: LocalClient) {
         self.context = context
@@ -31,14 +30,33 @@ final class ObservedNode: Sendable {
             return await ClusterStatus.fetch(
                 known,
                 localReport: context.report(),
-                timeout: Limits.probeTimeout
+                timeout: HttpPort.Limits.probeTimeout
             )
         }
         self.cluster = cluster
         let readiness = Readiness(node: context, client: client, cluster: cluster)
-        notReadyReason = Cached { await readiness.forClients() }
-        cannotCheckReason = Cached { await readiness.forProxies() }
+        notReady = Cached { await readiness.forClients() }
+        cannotCheck = Cached { await readiness.forProxies() }
     }
+
+    var stuckLoops: [Int] {
+        let now = MonotonicClock.now()
+        return context.meters.indices.filter { index in
+            let last = context.meters[index].counts.withLockedValue(\.lastTick)
+            return last != .zero && now.milliseconds(since: last) > Limits.stuckMilliseconds
+        }
+    }
+
+    var clientCount: Int { context.board.clientCounts.clients }
+    func record(httpConnections: Int) { context.board.httpConnections = httpConnections }
+    func notReadyReason() async -> String? { await notReady.value() }
+    func cannotCheckReason() async -> String? { await cannotCheck.value() }
+    func metrics(with server: HttpServer) -> String { Metrics(of: context, server).text }
+    func statusJSON() -> JSON { context.report().json }
+    func clusterJSON() async -> JSON { await cluster.value().json }
+    func viewerJSON(isOperator: Bool) -> JSON { context.viewerJSON(isOperator: isOperator) }
+    func historyJSON() async -> JSON { await context.historyJSON() }
+    func recentEvents() async -> String { await events.value() }
 }
 
 /// A value that is expensive to compute, cached for one second.

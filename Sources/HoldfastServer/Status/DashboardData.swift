@@ -4,6 +4,7 @@ import Bytes
 import ClusterConfig
 import ClusterStatus
 import Commands
+import HttpPort
 import NIOConcurrencyHelpers
 import RaftCore
 import StateMachine
@@ -50,6 +51,10 @@ extension NodeContext {
 
     private func fetchHistory(of node: NodeConfiguration) async -> NodeHistory {
         guard node.id != id else { return history.withLockedValue { $0 } }
-        return await NodeHistory.fetch(node, using: encryption, timeout: Limits.probeTimeout)
+        return await NodeHistory.fetch(
+            node,
+            using: encryption,
+            timeout: HttpPort.Limits.probeTimeout
+        )
     }
 }

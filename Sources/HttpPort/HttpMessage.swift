@@ -7,7 +7,7 @@ import NodeBasics
 import RaftCore
 
 /// A request with its whole body.
-struct HttpRequest: Sendable {
+package struct HttpRequest: Sendable {
     /// A token, and so ASCII.
     var method = "GET"
     /// The path without the query. Bytes other than ASCII are percent-encoded.
@@ -25,7 +25,7 @@ struct HttpRequest: Sendable {
     var address = ""
     /// Whether the client is on the node's own host.
     var isLocal = false
-    var caller: Caller?
+    package var caller: Caller?
     /// When its connection got a turn for it.
     var servedAt = Instant.distantFuture
 
@@ -38,7 +38,7 @@ struct HttpRequest: Sendable {
     /// The same after its login. Thousands of requests can wait for one slow password check, and
     /// would all continue at once, outside their turns.
     var mustLeaveLoop: Bool {
-        isLarge || MonotonicClock.now().microseconds(since: servedAt) > Limits.servingTime / 1_000
+        isLarge || MonotonicClock.now().microseconds(since: servedAt) > Limits.servingMicroseconds
     }
 
     /// Returns the values of a parameter of the query, in any letter case and not decoded.

@@ -7,16 +7,16 @@ import NIOCore
 import NIOPosix
 import Requests
 import SessionAPI
-import StateMachine
+package import StateMachine
 
-struct HttpLogin {
+package struct HttpLogin: Sendable {
     enum Decision {
         case accepted(HttpSender)
         case refused(HttpReply)
     }
 
     /// The result of checking a request's credentials.
-    enum Outcome: Equatable {
+    package enum Outcome: Equatable, Sendable {
         case accepted(User)
         case refused
         /// Too many other checks wait.
@@ -24,7 +24,7 @@ struct HttpLogin {
     }
 
     /// One way to split credentials into a name and a password.
-    typealias Reading = (name: [UInt8], password: [UInt8])
+    package typealias Reading = (name: [UInt8], password: [UInt8])
 
     /// Where a request has its credentials.
     enum Source {
@@ -34,12 +34,12 @@ struct HttpLogin {
         case given(Reading)
     }
 
-    static let usersUnknown = "this node does not know the users yet; try later"
+    package static let usersUnknown = "this node does not know the users yet; try later"
     static let challengeHeader = ("WWW-Authenticate", "Basic realm=\"Holdfast\", charset=\"UTF-8\"")
 
-    private let node: NodeContext
+    private let node: any NodeCalls
 
-    init(_ node: NodeContext) { self.node = node }
+    init(_ node: any NodeCalls) { self.node = node }
 
     /// Decides whether the sender of `request` has `access`.
     func check(_ request: HttpRequest, _ access: Access) async -> Decision {
@@ -79,7 +79,7 @@ struct HttpLogin {
         }
         let readings = Self.readings(of: request, from: source, node.users)
         guard !readings.isEmpty else { return done(challenge) }
-        Self.logIn(readings, node.users, on: loop) {
+        node.users.logIn(readings, on: loop) {
             [address = request.address, application = request.application] outcome in
             switch outcome {
             case .accepted(let user):
@@ -93,7 +93,7 @@ struct HttpLogin {
                     )
                 )
             case .refused:
-                node.recordDenial(.loginRefused, from: address)
+                node.recordDenial(.loginRefused, by: [], from: address)
                 done(challenge)
             case .tooMany:
                 done(refusal(.serviceUnavailable, "too many logins wait; try later"))
@@ -173,7 +173,7 @@ struct HttpLogin {
         return "a trusted proxy cannot choose its application by a login; use /apps/NAME/auth/..."
     }
 
-    static func readings(of request: HttpRequest, from source: Source, _ users: UserDirectory)
+    static func readings(of request: HttpRequest, from source: Source, _ users: any NodeUsers)
         -> [Reading]
     {
         if case .given(let reading) = source { return [reading] }
@@ -181,39 +181,6 @@ struct HttpLogin {
         guard case .formEncodedBasic = source, let raw = readings.first else { return readings }
         let decoded = (Form.decode(raw.name[...]), Form.decode(raw.password[...]))
         return decoded == raw ? readings : [decoded] + readings
-    }
-
-    /// Finds the user of any of the readings.
-    static func logIn(
-        _ readings: [Reading],
-        _ users: UserDirectory,
-        on loop: any EventLoop,
-        done: @escaping @Sendable (Outcome) -> Void
-    ) {
-        // A wrong reading is refused slowly, and must not delay the right one at each request.
-        for (name, password) in readings {
-            if let user = users.recognize(name, password) { return done(.accepted(user)) }
-        }
-        checkInTurn(readings[...], users, on: loop, done)
-    }
-
-    /// Tries one reading of the credentials after the other.
-    private static func checkInTurn(
-        _ readings: ArraySlice<Reading>,
-        _ users: UserDirectory,
-        on loop: any EventLoop,
-        _ done: @escaping @Sendable (Outcome) -> Void
-    ) {
-        guard let (name, password) = readings.first else { return done(.refused) }
-        @Sendable func checked(_ user: User?) {
-            guard let user else { return checkInTurn(readings.dropFirst(), users, on: loop, done) }
-            done(.accepted(user))
-        }
-        switch users.check(name, password, on: loop) {
-        case .checked(let user): checked(user)
-        case .later(let user): user.whenComplete { checked(try? $0.get()) }
-        case .tooMany: done(.tooMany)
-        }
     }
 
     /// Whether the browser opened the page by an IP address or by one of the node's names.
