@@ -20,7 +20,7 @@ let packages: [(repository: String, from: Version, products: String)] = [
 
 /// The import graph: each module with all that it may import, which `scripts/tidy.py` checks. A
 /// module imports only those above it. Names in lower case are programs, and `Name?` depends on the
-/// trait of that name. The first eleven have no clock, socket or disk.
+/// trait of that name. The first twelve have no clock, socket or disk.
 let product = """
     Bytes: CChecksum
     RaftCore:
@@ -34,6 +34,8 @@ let product = """
 
     Commands: Bytes HoldfastWire Keyspace StateMachine
     Requests: Bytes Commands HoldfastWire Keyspace RaftCore Replica Routing StateMachine NIOCore
+    NodeCore: Bytes Commands Fitness HoldfastWire Keyspace RaftCore Replica Requests Routing \
+        StateMachine NIOConcurrencyHelpers NIOCore
     Randomness:
     Secrets: Bytes Commands HoldfastWire Randomness StateMachine Crypto CryptoExtras
     Scripting: CLua Commands HoldfastWire Keyspace Secrets StateMachine NIOCore
@@ -56,8 +58,8 @@ let product = """
         Requests Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore \
         NIOPosix
     HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands Fitness HoldfastWire \
-        HttpPort Keyspace LogStore NodeBasics NodeData NodeStorage PeerWire RaftCore Replica \
-        Requests Routing Scripting Sealing Secrets StateMachine Transport Logging \
+        HttpPort Keyspace LogStore NodeBasics NodeCore NodeData NodeStorage PeerWire RaftCore \
+        Replica Requests Routing Scripting Sealing Secrets StateMachine Transport Logging \
         NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
     holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals

@@ -31,7 +31,8 @@ MORE_IMPORTS = {
     "HoldfastLookup": {"Dispatch"},
 }
 WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire", "Secrets"}
-PURE = {"Bytes", "RaftCore", "Fitness", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "Checkers", "Simulation"}
+PURE = {"Bytes", "RaftCore", "Fitness", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "NodeCore", "Checkers",
+        "Simulation"}
 # word -> what to use instead, in pure modules
 PURE_BANNED = {
     r"\bDate\(\)": "the time that the input carries",

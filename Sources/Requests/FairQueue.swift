@@ -39,6 +39,6 @@ package struct FairQueue<Element> {
 
 /// A connection, or a call, that a reactor serves in rotation with the others.
 package protocol TurnTaker: AnyObject {
-    /// Does a short share of its work. Returns `true` if more may remain.
+    /// Does a short part of its work. Returns `true` if more may remain.
     func serve(at now: Instant) -> Bool
 }

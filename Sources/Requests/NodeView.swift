@@ -20,7 +20,7 @@ package final class NodeView {
     package let groupCount: Int
     package let clients: ClientTable
     /// The reactor's index.
-    let index: Int
+    package let index: Int
     /// The cluster's number in the cursors of events.
     let cluster: UInt64
     /// Ticks for which a request may wait for a leader.

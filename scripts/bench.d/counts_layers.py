@@ -22,7 +22,7 @@ LAYERS = [
     ("Raft", r"^\$s(7Replica|8RaftCore)"),
     ("state", r"^\$s(12StateMachine|8Keyspace)"),
     ("requests", r"^\$s8Requests"),
-    ("server", r"^\$s(14HoldfastServer|11NodeStorage|10NodeBasics|7Routing)"),
+    ("server", r"^\$s(14HoldfastServer|8NodeCore|11NodeStorage|10NodeBasics|7Routing)"),
 ]
 # Parts of the runtime, across all layers.
 RUNTIME = [

@@ -15,12 +15,13 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
+import NodeCore
 import RaftCore
 import Requests
 import StateMachine
 import Transport
 
-final class ClientConnection: DispatchClient, TurnTaker {
+final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     /// Why the next request is not parsed.
     private enum Hold {
         /// The last request in the pipeline `holdsParsing`.
@@ -164,7 +165,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     func serveLater() {
         guard !isQueued, phase != .closed else { return }
         isQueued = true
-        reactor.serveLater(self, isBusy: !pipeline.isEmpty)
+        reactor.core.serveLater(self, isBusy: !pipeline.isEmpty)
     }
 
     func serve(at start: Instant) -> Bool {
@@ -350,7 +351,7 @@ final class ClientConnection: DispatchClient, TurnTaker {
     func flushLater() {
         guard !isFlushPending else { return }
         isFlushPending = true
-        reactor.flushAtEnd(self)
+        reactor.core.flushAtEnd(self)
     }
 
     /// Sends the written replies. If the connection is closing, closes it after the last reply.

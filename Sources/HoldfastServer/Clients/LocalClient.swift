@@ -12,6 +12,7 @@ import HoldfastWire
 import HttpPort
 import NIOCore
 import NodeBasics
+import NodeCore
 import RaftCore
 import Requests
 import Routing
@@ -29,7 +30,7 @@ final class LocalClient: NodeCalls {
     var lowestLevel: ClusterLevel { node.board.lowestLevel }
     var firstGroupLevel: ClusterLevel { node.board.snapshot()[0].level }
 
-    func reactor(of loop: any EventLoop) -> any TurnQueue { reactors.owner(of: loop) }
+    func reactor(of loop: any EventLoop) -> any TurnQueue { reactors.owner(of: loop).core }
 
     func recordDenial(_ kind: SessionEvent.Kind, by user: ArraySlice<UInt8>, from address: String) {
         node.recordDenial(kind, by: user, from: address)
@@ -60,7 +61,7 @@ final class LocalClient: NodeCalls {
     func withGroup(_ number: Int, _ body: @escaping @Sendable (LocalGroup) -> Void) {
         let group = GroupID(UInt16(number))
         let reactor = reactors[node.board.directory[group].reactor]
-        reactor.loop.execute { body(reactor.localGroup(group)) }
+        reactor.loop.execute { body(reactor.core[group]) }
     }
 }
 
@@ -100,7 +101,7 @@ final class LocalCall: DispatchClient, TurnTaker {
         activity.http = sender
         dispatcher = Dispatcher(state, bounds: reactor.limits.forPipeline)
         dispatcher.open(for: self)
-        if reactor.isStopped { close() } else { tick() }
+        if reactor.core.isStopped { close() } else { tick() }
     }
 
     var hasInputEnded: Bool { caller?.socket.hasInputEnded.load(ordering: .acquiring) == true }
@@ -112,7 +113,7 @@ final class LocalCall: DispatchClient, TurnTaker {
 
     fileprivate func start() { if serve(at: arrival) { serveLater() } }
 
-    func serveLater() { reactor.serveLater(self, isBusy: false) }
+    func serveLater() { reactor.core.serveLater(self, isBusy: false) }
 
     func serve(at now: Instant) -> Bool {
         if let frame = frame.take(), done != nil { admit(frame, at: now) }

@@ -5,6 +5,7 @@ import ClusterConfig
 import ClusterStatus
 import HoldfastWire
 import NIOCore
+import NodeCore
 import RaftCore
 
 struct Departure: Sendable {
@@ -29,7 +30,7 @@ struct Departure: Sendable {
         var others = KnownCluster(node.configuration, node.encryption)
         // A silent node would cost a timeout, and leads no group for long.
         others.nodes = node.members.members.filter {
-            reactor.peers[$0.id]?.isAlive(at: reactor.ticks) == true
+            reactor.core.peer($0.id)?.isAlive(at: reactor.ticks) == true
         }
         Task { [others] in
             var view = await MembershipView.fetch(others, following: false)
@@ -37,7 +38,7 @@ struct Departure: Sendable {
             let refusal = refusal(in: view)
             reactor.loop.execute {
                 guard let refusal else { return reactor.submit(request) }
-                reactor.send(.error(refusal), to: request.target)
+                reactor.core.send(.error(refusal), to: request.target)
             }
         }
     }

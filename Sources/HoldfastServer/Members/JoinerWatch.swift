@@ -5,6 +5,7 @@
 import ClusterConfig
 import ClusterStatus
 import NIOCore
+import NodeCore
 import NodeStorage
 import RaftCore
 
@@ -26,7 +27,7 @@ struct JoinerWatch {
                 // A node with members but no log was started as a founder, by mistake.
                 guard hasData || groups.allSatisfy({ $0.members.isEmpty }) else { continue }
                 reactor.loop.execute { [reactor] in
-                    guard !reactor.isStopped else { return }
+                    guard !reactor.core.isStopped else { return }
                     let effect =
                         hasData ? .isKnown(by: node.id) : agreement.recordAgreement(of: node.id)
                     reactor.apply(effect, of: agreement)

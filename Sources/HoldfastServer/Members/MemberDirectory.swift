@@ -15,6 +15,7 @@
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeCore
 import PeerWire
 import RaftCore
 

@@ -7,6 +7,7 @@ import ClusterConfig
 import Commands
 import HoldfastWire
 import NIOCore
+import NodeCore
 import RaftCore
 import Requests
 import Routing

@@ -6,6 +6,7 @@
 import ClusterStatus
 import HoldfastWire
 import NIOCore
+import NodeCore
 import RaftCore
 import Requests
 import Routing
@@ -71,6 +72,6 @@ struct RemovalWatch {
     private func report(_ number: Int) {
         let group = GroupID(UInt16(number))
         let reactor = reactors[context.board.directory[group].reactor]
-        reactor.loop.execute { reactor.reportRemoval(from: reactor.localGroup(group)) }
+        reactor.loop.execute { reactor.reportRemoval(from: reactor.core[group]) }
     }
 }

@@ -5,6 +5,7 @@
 import CAllocator
 import Keyspace
 import NodeBasics
+import NodeCore
 import RaftCore
 import Replica
 import StateMachine

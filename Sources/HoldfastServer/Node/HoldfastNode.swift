@@ -23,6 +23,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 package import NodeBasics
+import NodeCore
 import NodeStorage
 import PeerWire
 import RaftCore
@@ -327,7 +328,7 @@ package struct HoldfastNode: Service {
             var led = 0
             for reactor in reactors {
                 // A loop that accepts no more tasks leads nothing.
-                led += (try? await reactor.loop.submit { reactor.drain() }.get()) ?? 0
+                led += (try? await reactor.loop.submit { reactor.core.drain() }.get()) ?? 0
             }
             guard led > 0, context.members.members.count > 1 else { return }
             // Poll until the other nodes have taken over.

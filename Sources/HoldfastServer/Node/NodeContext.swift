@@ -8,6 +8,7 @@ import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NodeBasics
+import NodeCore
 import NodeStorage
 import PeerWire
 import RaftCore
@@ -23,8 +24,7 @@ final class NodeContext: Sendable {
     let reloadStatus = NIOLockedValueBox(NodeReport.Reload(succeededAt: NodeContext.unixSeconds))
     let localNode: NodeConfiguration
     let reactorCount: Int
-    /// For each peer, counts the ticks of all reactors in which a message came from it.
-    let signsOfLife = NIOLockedValueBox<[NodeID: Int]>([:])
+    let shared: SharedState
     /// The latest status of each group, and counts of client connections.
     let board: StatusBoard
     /// The cluster's members and their addresses.
@@ -63,7 +63,6 @@ final class NodeContext: Sendable {
     let clockOffsetSeconds = Atomic(0)
     /// See `NodeReport.lastLogoutList`.
     let lastLogoutList = Atomic<UInt64>(0)
-    let fitness: NIOLockedValueBox<Fitness>
     let memoryWatch = NIOLockedValueBox(MemoryWatch())
     /// The memory of each application that has a limit, by its number.
     let applicationMemory = NIOLockedValueBox([Int](repeating: 0, count: ApplicationID.count))
@@ -106,7 +105,13 @@ final class NodeContext: Sendable {
         self.configuration = configuration
         currentLimits = NIOLockedValueBox(OpenFiles.process.fit(configuration.limits, logger))
         self.localNode = localNode
-        fitness = NIOLockedValueBox(Fitness(of: localNode, configuration.timing))
+        shared = SharedState(
+            of: localNode.id,
+            process: .random(in: 0 ... .max),
+            reactorCount: reactorCount,
+            configuration.timing.timeouts
+        )
+        if localNode.leadsLast { shared.fitness.withLockedValue { $0.bestStanding = .lastResort } }
         scripts = ScriptCache(configuration.scripts)
         self.reactorCount = reactorCount
         meters = (0..<reactorCount).map { _ in
@@ -136,6 +141,7 @@ final class NodeContext: Sendable {
     }
 
     var id: NodeID { localNode.id }
+    var fitness: NIOLockedValueBox<Fitness> { shared.fitness }
 
     /// The limits in force. Reactors use their own copies.
     var limits: ServerLimits {

@@ -1,7 +1,8 @@
 // Declares the protocols by which other modules know a reactor.
 
 import HttpPort
+import NodeCore
 import NodeStorage
 
 extension Reactor: GroupOwner {}
-extension Reactor: TurnQueue {}
+extension ReactorCore: TurnQueue {}

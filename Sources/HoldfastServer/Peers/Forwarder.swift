@@ -16,6 +16,7 @@ import Glibc
 import HoldfastWire
 import NIOCore
 import NodeBasics
+import NodeCore
 import RaftCore
 import Requests
 import Transport
@@ -66,7 +67,7 @@ final class Forwarder {
     func flush() {
         guard case .open(let channel) = state, queue.hasWaiting else { return }
         // As late as possible: nothing takes a request back once it is sent.
-        reactor.checkForPause(at: MonotonicClock.now())
+        reactor.core.checkForPause(at: MonotonicClock.now())
         while channel.isWritable, var bytes = queue.takeNextToSend() {
             while bytes.readableBytes < Limits.forwardedWriteBytes,
                 let next = queue.takeNextToSend()
@@ -84,7 +85,7 @@ final class Forwarder {
         let timing = reactor.node.configuration.timing
         let expired = queue.expire(before: reactor.ticks - timing.parkingTicks)
         let isOpen = if case .open = state { true } else { false }
-        let isAlive = reactor.peers[peer.id]?.isAlive(at: reactor.ticks) == true
+        let isAlive = reactor.core.peer(peer.id)?.isAlive(at: reactor.ticks) == true
         // A live peer that has accepted the connection is busy, even if the handshake is not done.
         complete(expired, isOpen || (isAlive && channel != nil) ? .busy : .notDone)
         // The kernel of a frozen peer accepts connections. Its groups may have new leaders by now.

@@ -24,6 +24,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
+import NodeCore
 import NodeStorage
 import PeerWire
 import RaftCore
@@ -151,7 +152,7 @@ final class PeerHandler: ChannelInboundHandler {
             else {
                 return refuse("a message with a wrong sender, recipient or group", context)
             }
-            reactor.received(message, for: group, at: MonotonicClock.now())
+            reactor.core.receive(message, for: group, at: MonotonicClock.now())
         case .heartbeats(let heartbeats):
             guard isAddressedCorrectly(peer, from: heartbeats.from, to: heartbeats.to),
                 heartbeats.allGroups(satisfy: isValidGroup)
@@ -159,7 +160,7 @@ final class PeerHandler: ChannelInboundHandler {
             let now = MonotonicClock.now()
             for index in heartbeats.indices {
                 let (group, message) = heartbeats[index]
-                reactor.received(message, for: group, at: now)
+                reactor.core.receive(message, for: group, at: now)
             }
         case .notice(let notice):
             guard isAddressedCorrectly(peer, from: notice.from, to: notice.to),
@@ -172,7 +173,7 @@ final class PeerHandler: ChannelInboundHandler {
             guard isAddressedCorrectly(peer, from: from, to: to) else {
                 return refuse("vitals with a wrong sender or recipient", context)
             }
-            reactor.peers[peer]?.received(at: reactor.ticks)
+            reactor.core.peer(peer)?.received(at: reactor.ticks)
             reactor.node.fitness.withLockedValue { $0.receive(vitals, from: peer) }
         case .hello: refuse(Self.helloRule, context)
         }
@@ -183,7 +184,7 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     private func isValidGroup(_ group: GroupID) -> Bool {
-        Int(group.rawValue) < reactor.groups.count
+        Int(group.rawValue) < reactor.core.groups.count
     }
 
     // MARK: Admission
@@ -268,13 +269,13 @@ final class PeerHandler: ChannelInboundHandler {
     /// here could arrive after newer ones from another reactor.
     private func applyCapabilities(of peer: NodeID) {
         // At shutdown, connections close after the other loops have ended.
-        guard !reactor.isStopped else { return }
+        guard !reactor.core.isStopped else { return }
         let admissions = reactor.node.admissions
         for other in reactor.reactors {
             other.loop.execute {
                 other.peers[peer]?.version = admissions.version(of: peer)
                 let level = admissions.level(of: peer)
-                for case let group? in other.groups { group.replica.setLevel(level, of: peer) }
+                for case let group? in other.core.groups { group.replica.setLevel(level, of: peer) }
                 other.peers.checkDeath(of: peer)
             }
         }

@@ -17,13 +17,15 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import NodeCore
 import NodeStorage
 import PeerWire
 import RaftCore
 import Replica
+import Requests
 import Transport
 
-final class PeerLink {
+final class PeerLink: TurnTaker {
     private enum State {
         case idle(retryIn: Int)
         case connecting
@@ -44,6 +46,7 @@ final class PeerLink {
     private static let promptAttempts = 2
 
     let id: NodeID
+    let contact: PeerContact
     /// The peer, at the address that this link tries or has reached.
     private(set) var peer: NodeConfiguration
     private unowned let reactor: Reactor
@@ -61,18 +64,6 @@ final class PeerLink {
     private var refusals = 0
     /// The tick at which the current connection opened.
     private var openedAt = 0
-    /// The tick of the peer's latest message.
-    private var lastReceived: Int?
-    /// The tick of the peer's first message since it last counted as offline.
-    private var aliveSince = 0
-    private var hasNewMessage = false
-    private var knownSigns: Int?
-    /// Whether the peer is a member of any group of this node.
-    var isMember = false
-    /// Whether the peer's disk is nearly full, according to its latest notice.
-    var isLowOnSpace = false
-    /// Whether the peer's memory is full, according to its latest notice.
-    var isMemoryFull = false
     /// Whether the link connects even if no message waits for it.
     var isNeeded = true
     /// The `isLowOnSpace` of the last notice on this connection; `nil` if none was sent.
@@ -87,6 +78,7 @@ final class PeerLink {
 
     init(to peer: NodeConfiguration, reactor: Reactor) {
         id = peer.id
+        contact = PeerContact(id, electionTicks: reactor.timing.electionTicks)
         self.peer = peer
         self.reactor = reactor
         lastUsed = reactor.ticks
@@ -105,46 +97,10 @@ final class PeerLink {
     var isOpen: Bool { if case .open = state { true } else { false } }
 
     /// Whether nothing was sent for ten election timeouts. Then a link to a non-member is closed.
-    var isUnused: Bool { reactor.ticks - lastUsed > 10 * silenceTicks }
+    var isUnused: Bool { reactor.ticks - lastUsed > 10 * reactor.timing.electionTicks }
 
     /// Whether a message was sent recently.
     private var isUsed: Bool { hasSent && !isUnused }
-
-    // MARK: Liveness
-
-    /// Ticks of silence after which a peer counts as offline: an election timeout.
-    private var silenceTicks: Int { reactor.node.configuration.timing.electionTicks }
-
-    /// Notes a message that this reactor has received from the peer.
-    func received(at tick: Int) {
-        hasNewMessage = true
-        markAlive(at: tick)
-    }
-
-    /// Compares and updates the peer's entry of `NodeContext.signsOfLife`, as a tick begins.
-    func exchange(signsOfLife signs: inout Int) {
-        if signs > knownSigns ?? signs { markAlive(at: reactor.ticks - 1) }
-        if hasNewMessage { signs += 1 }
-        hasNewMessage = false
-        knownSigns = signs
-    }
-
-    func markAlive(at tick: Int) {
-        if !isAlive(at: tick) { aliveSince = tick }
-        lastReceived = tick
-    }
-
-    /// Ticks since the peer's latest message.
-    func silentTicks(at tick: Int) -> Int { lastReceived.map { tick - $0 } ?? .max }
-
-    func isAlive(at tick: Int) -> Bool { silentTicks(at: tick) <= silenceTicks }
-
-    /// `nil` if the peer is silent.
-    var contact: LeaderBalance.Contact? {
-        guard isAlive(at: reactor.ticks) else { return nil }
-        let milliseconds = (reactor.ticks - aliveSince) * reactor.timing.tick
-        return .init(aliveMilliseconds: milliseconds, isLowOnSpace: isLowOnSpace)
-    }
 
     // MARK: Sending
 
@@ -153,7 +109,7 @@ final class PeerLink {
         (lastUsed, hasSent) = (reactor.ticks, true)
         guard case .open(let channel) = state, channel.isWritable else { return }
         guard pacer.hold(message, of: group) else { return encode(message, group: group) }
-        if !reactor.pacedLinks.contains(where: { $0 === self }) { reactor.pacedLinks.append(self) }
+        reactor.core.pace(self)
     }
 
     func send(_ vitals: Vitals) {
@@ -162,7 +118,7 @@ final class PeerLink {
     }
 
     /// Encodes the next large append. Returns whether more are waiting.
-    func sendLargeAppend() -> Bool {
+    func serve(at now: Instant) -> Bool {
         let messages = pacer.release()
         if case .open(let channel) = state, channel.isWritable {
             for (message, group) in messages { encode(message, group: group) }
@@ -185,7 +141,8 @@ final class PeerLink {
         guard case .open = state else { return }
         // An older release knows no other reason to keep its groups from this node.
         let isLowOnSpace =
-            reactor.node.space.level != .ample || version < .v5 && reactor.balance.standing > .fit
+            reactor.node.space.level != .ample
+            || version < .v5 && reactor.core.balance.standing > .fit
         let isNew = sentLowOnSpace != isLowOnSpace
         guard isNew || reactor.ticks - noticeSentAt >= ticks else { return }
         let notice = reactor.node.notice(to: peer.id, isLowOnSpace: isLowOnSpace)

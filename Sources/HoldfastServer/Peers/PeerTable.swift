@@ -1,5 +1,4 @@
-// A reactor's links and forwarders to other nodes, and what it does when one falls silent. How a
-// message is sent depends on its recipient:
+// A reactor's links and forwarders to other nodes. How a message is sent depends on its recipient:
 //
 //     a member of any group      a permanent link; reactors but the first open it on demand
 //     another configured node    a temporary link; until that is open, the return path
@@ -12,6 +11,7 @@ import Fitness
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
+import NodeCore
 import NodeStorage
 import RaftCore
 import Replica
@@ -31,12 +31,9 @@ final class PeerTable {
 
     subscript(id: NodeID) -> PeerLink? { links.first { $0.id == id } }
 
-    var writeForwarders: [Forwarder] { forwarders.filter(\.key.isForWrites).map(\.value) }
-
     func hasAddress(of id: NodeID) -> Bool { members.keys.contains(id) || address(of: id) != nil }
 
     func tick() {
-        shareLiveness()
         tickLinks()
         for forwarder in forwarders.values { forwarder.tick() }
     }
@@ -47,7 +44,7 @@ final class PeerTable {
 
     func sendVitals() {
         let vitals = node.fitness.withLockedValue(\.vitals)
-        for link in links where link.isMember { link.send(vitals) }
+        for link in links where link.contact.isMember { link.send(vitals) }
         reactor.scheduleTurn()
     }
 
@@ -61,16 +58,17 @@ final class PeerTable {
         if let link = self[id] { return link }
         guard id != node.id, let address = address(of: id) else { return nil }
         let link = PeerLink(to: address, reactor: reactor)
-        link.isMember = members[id] != nil
+        link.contact.isMember = members[id] != nil
         link.isNeeded = reactor.index == 0 || !node.board.isPlaced
         links.append(link)
+        reactor.core.peers.append(link.contact)
         return link
     }
 
     /// Sends a message over the link or, if the peer is not a member and cannot be reached at a
     /// known address, on the peer's own connection.
     func post(_ message: Message, _ group: GroupID) {
-        if let link = link(to: message.to), link.isMember || link.isOpen {
+        if let link = link(to: message.to), link.contact.isMember || link.isOpen {
             link.send(message, group: group)
         } else {
             node.returnPaths.send(message, group: group)
@@ -106,11 +104,8 @@ final class PeerTable {
             ? max(1, node.configuration.timing.electionTicks / 3) : Limits.noticeTicks
         for peer in links {
             peer.tick()
-            if reactor.index == 0, reactor.isPlaced, !peer.isAlive(at: ticks) {
+            if reactor.index == 0, reactor.isPlaced, !peer.contact.isAlive(at: ticks) {
                 reactor.record(leads: [], of: peer.id)
-            }
-            if peer.silentTicks(at: ticks) == node.configuration.timing.electionTicks + 1 {
-                fellSilent(peer.id)
             }
             // A late message of a dead leader undoes the evidence.
             if peer.isUnreachable { checkDeath(of: peer.id) }
@@ -120,18 +115,19 @@ final class PeerTable {
         if reactor.index > 0, reactor.isPlaced, ticks.isMultiple(of: Limits.publishTicks) {
             updateNeededLinks()
         }
-        for peer in links where !peer.isMember && peer.isUnused { remove(peer) }
+        for peer in links where !peer.contact.isMember && peer.isUnused { remove(peer) }
     }
 
     private func remove(_ link: PeerLink) {
         link.close()
         links.removeAll { $0 === link }
+        reactor.core.peers.removeAll { $0 === link.contact }
     }
 
     /// Lets this reactor connect only to the nodes with which its groups exchange messages.
     private func updateNeededLinks() {
         let needed = Set(
-            reactor.groups.compactMap(\.self).flatMap {
+            reactor.core.groups.compactMap(\.self).flatMap {
                 $0.replica.raft.membership.members.map(\.id)
             }
         )
@@ -144,7 +140,7 @@ final class PeerTable {
         let before = members
         members = node.members.byID
         for peer in links {
-            peer.isMember = members[peer.id] != nil
+            peer.contact.isMember = members[peer.id] != nil
             // If the member's address has changed, close its link. A new one is created below.
             if let member = members[peer.id], !member.hasPeerAddress(of: peer.peer) { remove(peer) }
         }
@@ -155,23 +151,11 @@ final class PeerTable {
         for id in members.keys { _ = link(to: id) }
     }
 
-    /// Learns which peers have sent messages to other reactors, without waking those. Otherwise a
-    /// reactor that happens to receive nothing from a live peer would consider it offline.
-    private func shareLiveness() {
-        node.signsOfLife.withLockedValue { signs in
-            for link in links { link.exchange(signsOfLife: &signs[link.id, default: 0]) }
-        }
-    }
-
     /// Notes that the link to a peer broke or could not connect. A link breaks at once when the
     /// peer's process dies.
     func lostContact(with peer: NodeID) {
         reactor.record(leads: [], of: peer)
-        for case let group? in reactor.groups {
-            group.replica.lostContact(with: peer)
-            group.requests.redirectTarget = nil
-            reactor.markDirty(group)
-        }
+        reactor.core.lostContact(with: peer)
     }
 
     /// Lets the groups of a peer elect another leader if its process has died: this node cannot
@@ -180,21 +164,6 @@ final class PeerTable {
         guard self[peer]?.isUnreachable == true, node.admissions.level(of: peer) == nil else {
             return
         }
-        replaceLeader(peer)
-    }
-
-    /// Stops waiting for a peer that has sent nothing for an election timeout. Its successors
-    /// campaign in their order, without the random delay, and forwarded requests return.
-    private func fellSilent(_ peer: NodeID) {
-        replaceLeader(peer)
-        for (lane, forwarder) in forwarders where lane.peer == peer { forwarder.stopWaiting() }
-    }
-
-    private func replaceLeader(_ peer: NodeID) {
-        for case let group? in reactor.groups where group.replica.raft.leader == peer {
-            group.replica.peerDied(peer, at: MonotonicClock.now())
-            group.requests.redirectTarget = nil
-            reactor.markDirty(group)
-        }
+        reactor.core.replaceLeader(peer)
     }
 }

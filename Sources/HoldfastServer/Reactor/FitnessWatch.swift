@@ -1,5 +1,5 @@
-// Feeds `Fitness` at each tick of the first reactor, sends its vitals to the peers, and passes its
-// judgement to all reactors and to the log.
+// Measures the processor and the disk for `Fitness` at each tick of the first reactor, and logs its
+// judgement.
 
 import ClusterConfig
 import Fitness
@@ -8,6 +8,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
+import NodeCore
 import NodeStorage
 import RaftCore
 
@@ -16,25 +17,16 @@ struct FitnessWatch {
     private var judgement = Judgement()
 
     mutating func tick(_ reactor: Reactor, diskTicks: Int) {
-        var sample = Fitness.Sample(
-            at: Int(MonotonicClock.now().milliseconds(since: .zero)),
-            peers: reactor.peers.links.filter(\.isMember).map {
-                ($0.id, $0.silentTicks(at: reactor.ticks))
-            }
-        )
         let before = used
         used = (milliseconds(CLOCK_THREAD_CPUTIME_ID), milliseconds(CLOCK_PROCESS_CPUTIME_ID))
-        sample.threadMilliseconds = used.thread - before.thread
-        sample.processMilliseconds = used.process - before.process
-        (sample.writes, sample.diskTicks) = (reactor.node.disk.takeWrites(), diskTicks)
-        guard
-            let new = reactor.node.fitness.withLockedValue({ $0.tick(sample) ? $0.judgement : nil })
-        else { return }
-        reactor.peers.sendVitals()
-        guard new != judgement else { return }
+        let new = reactor.core.judgeFitness { sample in
+            sample.threadMilliseconds = used.thread - before.thread
+            sample.processMilliseconds = used.process - before.process
+            (sample.writes, sample.diskTicks) = (reactor.node.disk.takeWrites(), diskTicks)
+        }
+        guard let new else { return }
         log(new, reactor.node)
         judgement = new
-        for other in reactor.reactors { other.loop.execute { other.balance.judgement = new } }
     }
 
     private func milliseconds(_ clock: clockid_t) -> Int {
@@ -58,19 +50,6 @@ struct FitnessWatch {
         } else {
             node.logger.notice("this node is fit to lead again")
         }
-    }
-}
-
-extension Fitness {
-    init(of node: NodeConfiguration, _ timing: Timing) {
-        self.init(
-            of: node.id,
-            process: .random(in: 0 ... .max),
-            tickMilliseconds: timing.tick,
-            electionTicks: timing.electionTicks,
-            diskStallTicks: timing.diskStallTicks
-        )
-        bestStanding = node.leadsLast ? .lastResort : .fit
     }
 }
 

@@ -8,6 +8,7 @@ import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NodeBasics
+import NodeCore
 import NodeStorage
 import RaftCore
 import Replica
@@ -87,8 +88,8 @@ final class Housekeeper {
     private func watchClock() {
         let wall = WallClock.now()
         // The process may have been paused since the last turn; that is not a clock step.
-        reactor.clock.read(wall: wall, at: MonotonicClock.now())
-        let clock = reactor.clock
+        reactor.core.clock.read(wall: wall, at: MonotonicClock.now())
+        let clock = reactor.core.clock
         let offset = Int(wall.difference(from: clock.target).count / 1_000)
         node.clockOffsetSeconds.store(wall < clock.target ? -offset : offset, ordering: .relaxed)
         let isSkewed = clock.time.difference(from: wall) >= SteadyClock.differenceMax
@@ -114,7 +115,7 @@ final class Housekeeper {
     /// Logs which nodes a new cluster is still waiting for.
     private func logPendingBootstrap() {
         let awaited = node.awaitedNodes
-        guard reactor.isBootstrapping, !awaited.isEmpty else { return }
+        guard reactor.core.isBootstrapping, !awaited.isEmpty else { return }
         node.logger.notice(
             """
             this node is new: the cluster starts when all its nodes are connected and confirm that \

@@ -7,6 +7,7 @@
 import HoldfastWire
 import LogStore
 import NIOCore
+import NodeCore
 import NodeStorage
 import RaftCore
 import Replica
@@ -30,7 +31,7 @@ extension Reactor {
         let id = group.id
         node.snapshots.check(snapshot, of: id) { isIntact in
             self.loop.execute {
-                let group = self.localGroup(id)
+                let group = self.core[id]
                 var waiter = waiter
                 waiter.needsNewSnapshot = !isIntact
                 if waiter.needsNewSnapshot { group.replica.snapshotLost() }
@@ -40,39 +41,35 @@ extension Reactor {
     }
 
     private func waitForSnapshot(_ waiter: BackupWaiter, _ group: LocalGroup) {
-        group.backups.append(waiter)
+        backups[group.id, default: []].append(waiter)
         group.replica.requestSnapshot(through: waiter.through)
-        markDirty(group)
+        core.markDirty(group)
     }
 
     /// Answers the backups whose snapshot is ready, and refuses the rest if this node no longer
     /// leads.
     func answerBackups(_ group: LocalGroup) {
-        guard !group.backups.isEmpty else { return }
-        let waiting = group.backups
+        guard !backups.isEmpty, let waiting = backups.removeValue(forKey: group.id) else { return }
         let position = group.replica.raft.snapshot.position
         let isLeader = group.replica.raft.isLeader
-        group.backups = []
         for waiter in waiting {
             if waiter.through <= position.index, !waiter.needsNewSnapshot {
-                send(
+                core.send(
                     .array([.number(position.term.rawValue), .number(position.index.rawValue)]),
                     to: waiter.target
                 )
             } else if isLeader {
-                group.backups.append(waiter)
+                backups[group.id, default: []].append(waiter)
             } else {
-                send(.error("UNAVAILABLE another node leads the group now"), to: waiter.target)
+                core.send(.error("UNAVAILABLE another node leads the group now"), to: waiter.target)
             }
         }
     }
 
     /// Refuses the waiting backups: there will be no snapshot soon. The clients may try again.
     func refuseBackups(_ group: LocalGroup) {
-        let waiting = group.backups
-        group.backups = []
-        for waiter in waiting {
-            send(
+        for waiter in backups.removeValue(forKey: group.id) ?? [] {
+            core.send(
                 .error("ERR the snapshot could not be stored; the node's log says why"),
                 to: waiter.target
             )
@@ -82,7 +79,7 @@ extension Reactor {
     /// Reads a chunk on the snapshot thread, and answers on this reactor.
     func read(_ request: BackupChunkRequest, for target: ReplyTarget) {
         node.snapshots.read(request) { result in
-            self.loop.execute { self.send(Self.reply(for: result), to: target) }
+            self.loop.execute { self.core.send(Self.reply(for: result), to: target) }
         }
     }
 

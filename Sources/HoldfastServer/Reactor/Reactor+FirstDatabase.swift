@@ -5,6 +5,7 @@ import ClusterConfig
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeCore
 import Replica
 import Requests
 

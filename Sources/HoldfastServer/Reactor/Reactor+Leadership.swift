@@ -1,4 +1,4 @@
-// Reports leadership changes, and starts the transfers that `LeaderBalance` decides on.
+// Publishes the state of a reactor's groups, and reports changes of leadership and level.
 
 import Bytes
 import ClusterConfig
@@ -7,6 +7,7 @@ import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeCore
 import NodeStorage
 import RaftCore
 import Replica
@@ -17,14 +18,9 @@ import StateMachine
 extension Reactor {
     func report(_ leadership: Leadership, _ group: LocalGroup) {
         publish(group)
-        if leadership.leader != nil {
-            for other in reactors {
-                other.loop.execute {
-                    other.view.clients.hasNewLeader = true
-                    if leadership.role == .leader { other.announceLeads() }
-                    other.scheduleTurn()
-                }
-            }
+        if leadership.role == .leader {
+            let first = reactors[0]
+            first.loop.execute { first.announceLeads() }
         }
         if leadership.role != .leader { node.snapshots.closeStreams(of: group.id) }
         node.logger.debug(
@@ -64,25 +60,29 @@ extension Reactor {
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.memoryParts = group.replica.machine.memoryParts
         status.trimmedCount = group.replica.trimmedCount
-        status.secondsAhead = Int(group.replica.time.duration(since: clock.target).count / 1_000)
+        status.secondsAhead = Int(
+            group.replica.time.duration(since: core.clock.target).count / 1_000
+        )
         status.logUse = group.replica.logUse
         status.events = group.replica.machine.eventCounts
         status.settledAt = raft.settledAt
         if group.id.rawValue > 0, group.replica.isOutside, node.board.isPlaced {
             (status.isAbsent, status.isRepairing) = (true, false)
             status.leader = group.replica.leaderHint
-            status.term = max(status.term, directory[group.id].hintTerm)
+            status.term = max(status.term, core.directory[group.id].hintTerm)
         }
         // Users first: `holdfast users` concludes from the board that logins use the new list.
         publishUsers(of: group)
-        directory = node.board.update(group.id, status)
+        core.directory = node.board.update(group.id, status)
     }
 
     /// Logs that a group which had lost a part of its log is complete again.
     private func reportRepair(of group: LocalGroup) {
-        let isRepairing = group.replica.raft.isRepairing
-        defer { group.wasRepairing = isRepairing }
-        guard group.wasRepairing, !isRepairing else { return }
+        guard !group.replica.raft.isRepairing else {
+            repairingGroups.insert(group.id)
+            return
+        }
+        guard repairingGroups.remove(group.id) != nil else { return }
         node.logger.notice(
             "the log is whole again: this node votes",
             metadata: ["group": "\(group.id.rawValue)"]
@@ -98,37 +98,11 @@ extension Reactor {
     }
 
     func publishGroups() {
-        for case let group? in groups {
+        for case let group? in core.groups {
             publish(group)
             reportRepair(of: group)
             reportLevel(of: group)
         }
-    }
-
-    /// Called each tick.
-    func balanceLeaders() {
-        balance.isLowOnSpace = node.space.level != .ample
-        guard balance.isCheckDue() else { return }
-        for case let group? in groups where group.replica.isLeader {
-            let target = balance.transfer(group.id, group.replica.raft, at: ticks) { [peers] in
-                peers[$0]?.contact
-            }
-            guard let target else { continue }
-            group.replica.transferLeadership(to: target)
-            markDirty(group)
-        }
-    }
-
-    /// Starts transferring all leaderships. Returns how many groups this reactor still leads.
-    func drain() -> Int {
-        loop.preconditionInEventLoop()
-        if !balance.isStopping {
-            balance.isStopping = true
-            node.fitness.withLockedValue { $0.bestStanding = .stopping }
-            if index == 0 { peers.sendVitals() }
-            balanceLeaders()
-        }
-        return groups.count { $0?.replica.isLeader == true }
     }
 }
 

@@ -14,6 +14,7 @@ import HoldfastWire
 import Keyspace
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeCore
 import RaftCore
 import Replica
 import Requests
@@ -71,7 +72,7 @@ extension Reactor {
         // Give the clients time to take the replies that are waiting.
         guard !areClientsShortOfMemory || ticks - longReads.lastEndTick >= Limits.longReadPauseTicks
         else { return }
-        while !longReads.isRunning, !isStopped, let read = longReads.waiting.first {
+        while !longReads.isRunning, !core.isStopped, let read = longReads.waiting.first {
             let isDue = ticks - read.tick >= min(Limits.longReadRoomTicks, timing.parkingTicks)
             guard isDue || machineRoom >= Price.budget.reply else { return }
             longReads.waiting.removeFirst()
@@ -81,7 +82,7 @@ extension Reactor {
             runLong(work) { [self] reply in
                 longReads.isRunning = false
                 longReads.lastEndTick = ticks
-                send(reply, to: read.target)
+                core.send(reply, to: read.target)
                 continueLongReads()
             }
         }
@@ -105,7 +106,7 @@ extension Reactor {
             "OVERLOADED too many large reads wait",
             advice: ". Try later; read large keys in pages, with HSCAN or SSCAN"
         )
-        send(RESPValue(error), to: target)
+        core.send(RESPValue(error), to: target)
     }
 
     func run(_ command: LongCommand, of group: LocalGroup) {
@@ -119,7 +120,7 @@ extension Reactor {
                 }
                 Background.release(&command, leaving: nil)
             }
-            markDirty(group)
+            core.markDirty(group)
         }
     }
 }

@@ -9,6 +9,7 @@ import LogStore
 import Logging
 import NIOCore
 import NodeBasics
+import NodeCore
 import NodeStorage
 import PeerWire
 import RaftCore
@@ -40,11 +41,11 @@ extension Reactor {
         for other in reactors {
             other.loop.execute {
                 if update == .changed { other.peers.membersChanged() }
-                other.peers[notice.from]?.isLowOnSpace = notice.isLowOnSpace
-                other.peers[notice.from]?.isMemoryFull = notice.isMemoryFull
+                other.core.peer(notice.from)?.isLowOnSpace = notice.isLowOnSpace
+                other.core.peer(notice.from)?.isMemoryFull = notice.isMemoryFull
                 other.record(applicationBytes: notice.applicationBytes, of: notice.from)
-                other.peers[notice.from]?.markAlive(at: other.ticks)
-                other.clock.receive(
+                other.core.peer(notice.from)?.markAlive(at: other.ticks)
+                other.core.clock.receive(
                     time,
                     from: notice.from,
                     wall: WallClock.now(),
@@ -52,12 +53,12 @@ extension Reactor {
                     nodes: other.peers.members.count
                 )
                 for lead in notice.leads {
-                    other.groups[Int(lead.group.rawValue)]?.excludedAt = lead.excludedAt
+                    other.core.groups[Int(lead.group.rawValue)]?.excludedAt = lead.excludedAt
                 }
             }
         }
         record(leads: notice.leads, of: notice.from)
-        if isBootstrapping, let agreement = node.bootstrap {
+        if core.isBootstrapping, let agreement = node.bootstrap {
             return apply(agreement.receive(notice, founders: node.foundersChecksum), of: agreement)
         }
         // The peer may have recorded another incarnation (disk identity) for this node. If this
@@ -99,7 +100,9 @@ extension Reactor {
                 self.node.logger.notice(
                     "all nodes are connected and agree that the cluster is new: it starts"
                 )
-                for other in self.reactors { other.loop.execute { other.isBootstrapping = false } }
+                for other in self.reactors {
+                    other.loop.execute { other.core.isBootstrapping = false }
+                }
             }
         }
     }
@@ -123,7 +126,7 @@ extension Reactor {
     func membershipChanged(_ membership: Membership, _ group: LocalGroup) {
         publish(group)
         // A move may wait for the transfer to another preferred leader.
-        if membership.isPlaced { balance.checkSoon() }
+        if membership.isPlaced { core.balance.checkSoon() }
         if membership[node.id] != nil {
             group.memberState = .member
             node.users.recordMembership(in: group.id, isRemoved: false)
@@ -165,7 +168,7 @@ extension Reactor {
             // publishes with the users.
             let first = reactors[0]
             first.loop.execute {
-                if let group = first.groups[0] { first.publishUsers(of: group) }
+                if let group = first.core.groups[0] { first.publishUsers(of: group) }
             }
         }
         node.logger.notice(
@@ -181,22 +184,22 @@ extension Reactor {
 
     /// Passes a change to its group, here or on the reactor that owns it.
     func submit(_ request: ChangeRequest) {
-        let owner = directory[request.group].reactor
+        let owner = core.directory[request.group].reactor
         guard owner == index else {
-            outgoing[owner].changes.append(request)
-            return scheduleTurn()
+            let other = reactors[owner]
+            return other.loop.execute { other.submit(request) }
         }
-        let group = localGroup(request.group)
+        let group = core[request.group]
         if case .place(let wanted) = request.change, let error = refusal(of: wanted, group) {
-            return send(RESPValue(error), to: request.target)
+            return core.send(RESPValue(error), to: request.target)
         }
-        group.lastChangeToken += 1
-        let token = ChangeToken(rawValue: group.lastChangeToken)
-        group.changes[token] = request
+        lastChangeToken += 1
+        let token = ChangeToken(rawValue: lastChangeToken)
+        changes[token] = request
         // Only group 0 stores administrative events; see `reportIfAlone` for the others.
         let event = request.group.rawValue == 0 ? request.event : nil
         group.replica.changeMembership(request.change, token, reporting: event)
-        markDirty(group)
+        core.markDirty(group)
     }
 
     private func refusal(of wanted: Membership, _ group: LocalGroup) -> ErrorReply? {
@@ -220,7 +223,7 @@ extension Reactor {
     /// Replies to the changes that the group has started or refused.
     func answerChanges(_ group: LocalGroup) {
         for (token, answer) in group.effects.changes {
-            guard let request = group.changes.removeValue(forKey: token) else { continue }
+            guard let request = changes.removeValue(forKey: token) else { continue }
             let target = request.target
             switch answer {
             case .begun(let position):
@@ -231,10 +234,10 @@ extension Reactor {
                         "group": "\(group.id.rawValue)", "entry": "\(position.index.rawValue)",
                     ]
                 )
-                send(.number(position.index.rawValue), to: target)
+                core.send(.number(position.index.rawValue), to: target)
             case .refused(let refusal):
                 let text = MemberErrors.text(refusal, group.id) { self.peers.address(of: $0) }
-                send(.error(text), to: target)
+                core.send(.error(text), to: target)
             }
         }
     }

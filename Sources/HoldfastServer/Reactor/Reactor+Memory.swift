@@ -5,6 +5,7 @@
 import ClusterConfig
 import Keyspace
 import NIOConcurrencyHelpers
+import NodeCore
 import NodeStorage
 import RaftCore
 import Replica
@@ -13,8 +14,13 @@ import StateMachine
 import Synchronization
 
 extension Reactor {
+    func limitMemory(of group: LocalGroup) {
+        group.replica.memoryLimit = memoryLimit(of: group)
+        updateQuotas(of: group)
+    }
+
     /// Returns `nil` if nothing limits the group.
-    func memoryLimit(of group: LocalGroup) -> MemoryLimit? {
+    private func memoryLimit(of group: LocalGroup) -> MemoryLimit? {
         guard limits.memoryBytesMax > 0 || group.hasFullVoter else { return nil }
         var limit = MemoryLimit(
             bytes: limits.memoryBytesMax,
@@ -58,11 +64,11 @@ extension Reactor {
             measureProcess()
             node.snapshots.isHurried.store(logRoom.isTight, ordering: .relaxed)
         }
-        if groups.contains(where: { $0?.replica.inspect { $0.isSlowed } == true }) {
+        if core.groups.contains(where: { $0?.replica.inspect { $0.isSlowed } == true }) {
             node.wasSlowed.store(true, ordering: .relaxed)
         }
         if fragments > 0 {
-            defragmenter.tick(groups, room: logRoom)
+            defragmenter.tick(core.groups, room: logRoom)
         }
     }
 
@@ -85,7 +91,7 @@ extension Reactor {
     /// Notes what a peer stores. With `replicas` it can be fuller than the leader of their group.
     func record(applicationBytes: [Int], of peer: NodeID) {
         guard isPlaced else { return }
-        for case let group? in groups where !isStale(group) && isLiveMember(peer, of: group) {
+        for case let group? in core.groups where !isStale(group) && isLiveMember(peer, of: group) {
             group.storedByMembers[peer] = zip(applicationBytes, group.countedByApplication).map(-)
         }
     }
@@ -107,7 +113,7 @@ extension Reactor {
     }
 
     private func isLiveMember(_ peer: NodeID, of group: LocalGroup) -> Bool {
-        peers[peer]?.isAlive(at: ticks) == true
+        core.peer(peer)?.isAlive(at: ticks) == true
             && group.replica.inspect { $0.raft.membership.members.contains { $0.id == peer } }
     }
 

@@ -11,6 +11,7 @@
 import ClusterConfig
 import Logging
 import NIOCore
+import NodeCore
 import NodeData
 import NodeStorage
 import PeerWire
@@ -23,33 +24,25 @@ import StateMachine
 extension Reactor {
     /// Tells all nodes at once which groups this one leads. The first reactor has a link to each.
     func announceLeads() {
-        guard index == 0, node.board.isPlaced else { return }
+        guard node.board.isPlaced else { return }
         for peer in peers.links { peer.sendNotice(after: 0) }
     }
 
     /// Notes the placed groups that a peer leads: none if it is silent, or its link has broken.
     func record(leads: [Notice.Lead], of peer: NodeID) {
-        guard node.board.record(leads, of: peer), !isStopped else { return }
+        guard node.board.record(leads, of: peer), !core.isStopped else { return }
         for other in reactors { other.loop.execute { other.applyHints() } }
     }
 
     private func applyHints() {
-        directory = node.board.directory
-        for case let group? in groups where group.replica.leaderHint != directory[group.id].hint {
-            group.replica.leaderHint = directory[group.id].hint
-            markDirty(group)
+        core.directory = node.board.directory
+        for case let group? in core.groups
+        where group.replica.leaderHint != core.directory[group.id].hint {
+            group.replica.leaderHint = core.directory[group.id].hint
+            core.markDirty(group)
             publish(group)
         }
-        view.clients.hasNewLeader = true
-        scheduleTurn()
-    }
-
-    /// Returns another voter whose memory is full, if this node leads a placed group. Nodes that
-    /// hold different groups fill up at different times.
-    func fullVoter(of group: LocalGroup) -> PeerLink? {
-        guard isPlaced, group.replica.isLeader else { return nil }
-        return group.replica.raft.membership.voters.lazy.compactMap { self.peers[$0] }
-            .first { $0.isMemoryFull && $0.isAlive(at: self.ticks) }
+        core.foundLeader()
     }
 
     /// Drops a replica that its leader has excluded. If it is busy, the next notice tries again.
@@ -65,15 +58,16 @@ extension Reactor {
             seed: .random(in: 0 ... .max),
             into: &group.effects
         )
-        (group.isDropping, group.memberState, group.wasRepairing) = (true, .unknown, false)
+        (group.isDropping, group.memberState) = (true, .unknown)
+        repairingGroups.remove(group.id)
         node.snapshots.cancel(group.id, freeing: old)
         diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
-        markDirty(group)
+        core.markDirty(group)
     }
 
     /// Notes that a dropped replica has only an empty snapshot. May be called on any thread.
     func dropped(_ group: GroupID) {
-        loop.execute { self.localGroup(group).isDropping = false }
+        loop.execute { self.core[group].isDropping = false }
         node.logger.notice(
             "dropped the data of a group that has moved to other nodes",
             metadata: ["group": "\(group.rawValue)"]

@@ -4,6 +4,7 @@
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeCore
 import NodeStorage
 import RaftCore
 import Replica
@@ -25,7 +26,7 @@ extension Reactor {
         guard let largest = logBudget.largestOverBudget(uses, floor: floor, hasRoom: hasRoom) else {
             return
         }
-        groups[largest]?.replica.shrinkLog()
+        core.groups[largest]?.replica.shrinkLog()
     }
 
     /// Submits the group's pending work: a snapshot to write, and chunks to read or to store.
@@ -48,12 +49,12 @@ extension Reactor {
         let old = NIOLockedValueBox<StateMachine?>(nil)
         // This fails only if the loop has ended.
         try? loop.submit {
-            let group = self.localGroup(id)
-            guard !group.isDropping, !self.isStopped else { return }
+            let group = self.core[id]
+            guard !group.isDropping, !self.core.isStopped else { return }
             // An answer to a read looks at the state only when it is written.
-            while self.answerNext(of: group, at: self.clock.time) {}
+            while self.core.answerNext(of: group, at: self.core.clock.time) {}
             old.withLockedValue { $0 = group.replica.releaseState(for: mark, into: &group.effects) }
-            self.markDirty(group)
+            self.core.markDirty(group)
         }.wait()
         return old.withLockedValue { $0.take() != nil }
     }
@@ -61,9 +62,10 @@ extension Reactor {
     /// Notes that the group has a new snapshot. May be called on any thread.
     func snapshotStored(_ mark: SnapshotMark, of group: GroupID) {
         loop.execute {
-            let local = self.localGroup(group)
             // The new snapshot replaces a damaged one, so the waiting backups may use it.
-            for index in local.backups.indices { local.backups[index].needsNewSnapshot = false }
+            self.backups[group] = self.backups[group]?.map {
+                BackupWaiter(target: $0.target, through: $0.through)
+            }
         }
         notify(group) { $0.snapshotStored(mark) }
     }
@@ -71,16 +73,16 @@ extension Reactor {
     /// Notes that the group's snapshot could not be stored. May be called on any thread.
     func snapshotAbandoned(of group: GroupID) {
         notify(group) { $0.snapshotAbandoned() }
-        loop.execute { self.refuseBackups(self.localGroup(group)) }
+        loop.execute { self.refuseBackups(self.core[group]) }
     }
 
     /// Passes a result of the snapshot thread to a group's replica. May be called on any thread.
     func notify(_ group: GroupID, _ input: @escaping @Sendable (inout Replica) -> Void) {
         loop.execute {
-            let local = self.localGroup(group)
+            let local = self.core[group]
             guard !local.isDropping else { return }
             input(&local.replica)
-            self.markDirty(local)
+            self.core.markDirty(local)
         }
     }
 }

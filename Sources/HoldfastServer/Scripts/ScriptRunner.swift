@@ -14,6 +14,7 @@ import HoldfastWire
 import Keyspace
 import NIOCore
 import NodeBasics
+import NodeCore
 import RaftCore
 import Replica
 import Requests
@@ -22,7 +23,7 @@ import Scripting
 import StateMachine
 
 /// The scripts of one group.
-final class ScriptRunner {
+final class ScriptRunner: GroupScripts {
     /// A script at its leader, through all its runs.
     private final class Run {
         let request: GroupRequest
@@ -62,28 +63,26 @@ final class ScriptRunner {
         self.reactor = reactor
     }
 
-    /// Returns whether the request waits here, because a script has the group to itself.
     func holds(_ request: GroupRequest) -> Bool {
         guard queue.holdsWrites, request.action.isWrite else { return false }
         heldWrites.append(request)
         return true
     }
 
-    /// Returns the waiting writes and scripts of a reactor's clients to their dispatchers.
     func withdraw(_ clients: Set<UInt64>, at index: Int) {
         for run in runs.values where run.request.isWrite(of: clients, at: index) {
             run.isWithdrawn = true
         }
         let withdrawn = heldWrites.filter { $0.isWrite(of: clients, at: index) }
         heldWrites.removeAll { $0.isWrite(of: clients, at: index) }
-        for request in withdrawn { reactor.send(Route.hold, to: request.target) }
+        for request in withdrawn { reactor.core.send(Route.hold, to: request.target) }
     }
 
     func add(_ request: GroupRequest) {
         guard group.replica.machine.level.has(.redisCommands),
             let run = Run(request, tick: reactor.ticks)
         else {
-            return reactor.fail(request, with: .levelTooLow(needed: .redisCommands), group)
+            return reactor.core.fail(request, with: .levelTooLow(needed: .redisCommands), group)
         }
         runs[ObjectIdentifier(run)] = run
         queue.add(run)
@@ -93,18 +92,16 @@ final class ScriptRunner {
     private func schedule() {
         guard queue.hasRunnable, !isScheduled else { return }
         isScheduled = true
-        reactor.scriptOrder.append(self)
-        reactor.scheduleTurn()
+        reactor.core.runLater(self)
     }
 
-    /// Runs one script, if any may run.
     func runNext() {
         isScheduled = false
         defer { schedule() }
         guard let run = queue.next(keys: \.keys) else { return }
         if run.isWithdrawn {
             remove(run)
-            reactor.send(Route.hold, to: run.request.target)
+            reactor.core.send(Route.hold, to: run.request.target)
         } else if reactor.view.isOverdue(
             since: run.arrivedAtTick + reactor.node.configuration.timing.electionTicks
         ) {
@@ -144,7 +141,7 @@ final class ScriptRunner {
         let evaluation = Evaluation(
             of: run.program,
             in: group.replica.machine.keyspace,
-            now: max(reactor.clock.time, group.replica.time),
+            now: max(reactor.core.clock.time, group.replica.time),
             reader: reactor.view.reader
         ) {
             run.envelope != nil && (run.mustBeLogged || !$0.calls.isEmpty)
@@ -168,16 +165,17 @@ final class ScriptRunner {
             into: &group.effects
         )
         proposed[token] = (run, evaluation)
-        reactor.markDirty(group)
+        reactor.core.markDirty(group)
     }
 
-    /// Handles the replica's answer to a run, or to a script that has waited for the leader.
     func receive(_ answer: Answer, _ token: RequestToken, for request: GroupRequest) {
         guard let (run, evaluation) = proposed.removeValue(forKey: token) else {
-            guard case .readable = answer else { return reactor.fail(request, with: answer, group) }
+            guard case .readable = answer else {
+                return reactor.core.fail(request, with: answer, group)
+            }
             // Only its dispatcher knows whether the client still waits.
             return group.replica.machine.level.has(.redisCommands)
-                ? reactor.send(Route.hold, to: request.target) : add(request)
+                ? reactor.core.send(Route.hold, to: request.target) : add(request)
         }
         switch answer {
         case .applied(.refused(.keysChanged)): repeatLogged(run)
@@ -187,7 +185,7 @@ final class ScriptRunner {
         case .readable(let lease): confirm(evaluation, run, lease)
         default:
             remove(run)
-            reactor.fail(request, with: answer, group)
+            reactor.core.fail(request, with: answer, group)
         }
     }
 
@@ -215,7 +213,7 @@ final class ScriptRunner {
 
     private func finish(_ run: Run, _ result: StepResult) {
         remove(run)
-        reactor.send(result, to: run.request.target)
+        reactor.core.send(result, to: run.request.target)
     }
 
     private func remove(_ run: Run) {
@@ -223,7 +221,7 @@ final class ScriptRunner {
         if queue.finish(run) {
             let held = heldWrites
             heldWrites = []
-            for request in held { reactor.submit(request, to: group) }
+            for request in held { reactor.core.submit(request, to: group) }
         }
         schedule()
     }

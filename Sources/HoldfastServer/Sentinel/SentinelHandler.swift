@@ -9,6 +9,7 @@ import ClusterConfig
 import Fitness
 import HoldfastWire
 import NIOCore
+import NodeCore
 import RaftCore
 import Replica
 import Requests
@@ -161,21 +162,21 @@ struct SentinelClients {
 extension Reactor {
     /// The leader of group 0, unless the connection to it has broken.
     fileprivate var master: NodeID? {
-        guard let group = groups[0], group.memberState != .removed else { return nil }
+        guard let group = core.groups[0], group.memberState != .removed else { return nil }
         return group.replica.isLeader ? node.id : group.requests.redirectTarget
     }
 
     /// Tells a master that has failed from one that has passed its leadership on.
     fileprivate func seemsDown(_ id: NodeID) -> Bool {
         guard let peer = peers[id] else { return false }
-        return !peer.isOpen || peer.silentTicks(at: ticks) > node.configuration.timing.patienceTicks
+        return !peer.isOpen || peer.contact.silentTicks(at: ticks) > timing.patienceTicks
     }
 
     /// Closes the standalone connections of an unfit node once, after their running requests. Most
     /// clients ask a Sentinel only when they connect. Called each tick.
     func sendSentinelClientsAway() {
-        guard balance.judgement.ailment != nil else { return sentinels.hasSentAway = false }
-        guard balance.judgement.sendsClientsAway, !sentinels.hasSentAway,
+        guard core.balance.judgement.ailment != nil else { return sentinels.hasSentAway = false }
+        guard core.balance.judgement.sendsClientsAway, !sentinels.hasSentAway,
             let master = leaders.entries[0].leader,
             master != node.id
         else { return }
@@ -190,7 +191,7 @@ extension Reactor {
         let old = master == nil || master == sentinels.announced ? nil : sentinels.announced
         sentinels.announced = master ?? sentinels.announced
         // Its subscribers would miss the next master.
-        let isCutOff = groups[0].map(isCutOff)
+        let isCutOff = core.groups[0].map(core.isCutOff)
         for handler in sentinels.handlers.values {
             if isCutOff == true { handler.close() } else { handler.tick(replacing: old) }
         }

@@ -11,6 +11,7 @@ import HoldfastWire
 import HttpPort
 import NIOCore
 import NIOPosix
+import NodeCore
 import RaftCore
 import Replica
 import Routing

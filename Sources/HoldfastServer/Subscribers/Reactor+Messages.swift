@@ -8,6 +8,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
+import NodeCore
 import RaftCore
 import Replica
 import Requests
@@ -33,13 +34,15 @@ struct DeliveryQueue {
     fileprivate var bytes = 0
     /// The subscribers of the first delivery's last audience that have not been served.
     fileprivate var rest: Set<ClientID>.Iterator?
+    /// The messages for other reactors, by their index.
+    fileprivate var outgoing: [Int: [Delivery]] = [:]
 
     var isEmpty: Bool { deliveries.isEmpty }
 
-    /// Whether clients must slow down, lest the queue overflow.
-    var isLong: Bool {
-        deliveries.count > Limits.queuedPublicationsMax / 4
-            || bytes > Limits.queuedMessageBytesMax / 4
+    var length: QueueLength {
+        guard !isEmpty else { return .empty }
+        return deliveries.count > Limits.queuedPublicationsMax / 4
+            || bytes > Limits.queuedMessageBytesMax / 4 ? .long : .short
     }
 }
 
@@ -70,6 +73,20 @@ extension Reactor {
         else { return }
         messages = DeliveryQueue()
         closeSubscribers("messages arrive faster than this node delivers them")
+    }
+
+    var publishesSince: MachineTime? {
+        node.subscribers.withLockedValue(\.isEmpty) ? nil : startTime
+    }
+
+    func deliverMessages(for time: UInt64) -> QueueLength {
+        guard !messages.isEmpty else { return .empty }
+        deliverMessages(until: MonotonicClock.now().advanced(by: time))
+        for (number, deliveries) in exchange(&messages.outgoing, with: [:]) {
+            let other = reactors[number]
+            other.loop.execute { for delivery in deliveries { other.queue(delivery) } }
+        }
+        return messages.length
     }
 
     /// Delivers until `end`, and at least to one subscriber. There must be a message.
@@ -106,13 +123,11 @@ extension Reactor {
         }
         // They are served from the end, and a channel comes before its patterns.
         let audiences = Array(found.reversed())
-        for other in outgoing.indices where other != index {
+        for other in reactors.indices where other != index {
             guard found.contains(where: { $0.clients.contains { $0.reactor == other } }) else {
                 continue
             }
-            outgoing[other].deliveries.append(
-                Delivery(publication, to: audiences)
-            )
+            messages.outgoing[other, default: []].append(Delivery(publication, to: audiences))
         }
         return audiences
     }

@@ -8,6 +8,7 @@ import ClusterStatus
 import HoldfastWire
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeCore
 import NodeStorage
 import RaftCore
 import Replica
@@ -133,9 +134,9 @@ struct EventReporter {
         if firstGroup.role == .leader {
             let first = reactors[0]
             let report = first.loop.submit {
-                let group = first.localGroup(GroupID(0))
-                defer { first.markDirty(group) }
-                return !first.isStopped && group.replica.report(events)
+                let group = first.core[GroupID(0)]
+                defer { first.core.markDirty(group) }
+                return !first.core.isStopped && group.replica.report(events)
             }
             return (try? await report.get()) ?? false
         }

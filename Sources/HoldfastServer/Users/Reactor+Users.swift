@@ -7,6 +7,7 @@ import Bytes
 import ClusterConfig
 import Logging
 import NIOCore
+import NodeCore
 import RaftCore
 import Replica
 import Requests
@@ -32,7 +33,7 @@ extension Reactor {
         for other in reactors {
             other.loop.execute {
                 other.copyAccess()
-                for case let group? in other.groups { other.countQuotas(of: group) }
+                for case let group? in other.core.groups { other.countQuotas(of: group) }
                 for connection in other.connections.values {
                     Authentication(connection).usersChanged()
                 }

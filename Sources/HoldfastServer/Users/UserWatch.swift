@@ -5,6 +5,7 @@
 import ClusterConfig
 import ClusterStatus
 import NIOCore
+import NodeCore
 import RaftCore
 
 struct UserWatch {
@@ -72,9 +73,9 @@ struct UserWatch {
     private func finish() {
         let first = reactors[0]
         first.loop.execute {
-            guard !first.isStopped else { return }
+            guard !first.core.isStopped else { return }
             context.users.areKnown = true
-            first.publishUsers(of: first.localGroup(GroupID(0)))
+            first.publishUsers(of: first.core[GroupID(0)])
         }
     }
 }

@@ -13,6 +13,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import Requests
 
 @Suite("A busy leader")
@@ -57,7 +58,7 @@ struct BusyLeaderTests {
         let client = ClientConnection(bench.channel, .standalone, bench.reactor)
         var bytes = ByteBuffer(string: "SET a 1\r\nSET a 2\r\n")
         client.received(&bytes)
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         let requests = try [0, 1].map { try #require(client.pipeline.running($0)) }
         // The test node knows no leader, which it has noted for the second write.
         client.dispatcher.missedLeaderTick = .min
@@ -100,11 +101,11 @@ struct BusyLeaderTests {
     func shortGap(hasWaited: Bool, wasLedRecently: Bool, error: String) throws {
         bench.receive("SET a 1\r\n")
         var request = try #require(bench.submitted.first)
-        let group = bench.reactor.localGroup(request.group)
+        let group = bench.reactor.core[request.group]
         bench.reactor.view.ticks = parking + 1
         request.ticksWaited = hasWaited ? parking : 0
         group.requests.lastLedTick = wasLedRecently ? parking : 0
-        bench.reactor.fail(request, with: .noLeader, group)
+        bench.reactor.core.fail(request, with: .noLeader, group)
         #expect(try bench.written().hasPrefix(error))
     }
 }

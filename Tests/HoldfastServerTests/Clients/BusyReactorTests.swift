@@ -12,6 +12,7 @@ import Routing
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import Requests
 
 @Suite("A busy reactor", .serialized)
@@ -42,7 +43,7 @@ struct BusyReactorTests {
         let least = try #require(connections.map(\.served).min())
         #expect(most <= least + HoldfastServer.Limits.servingShare)
         #expect(least < count)
-        #expect(reactor.isTurnScheduled, "the rest would be forgotten")
+        #expect(reactor.core.turns.isScheduled, "the rest would be forgotten")
 
         var bytes = ByteBuffer(string: "PING\r\n")
         bench.connection.received(&bytes)
@@ -51,7 +52,7 @@ struct BusyReactorTests {
             try #require(connections.map(\.served).max()) <= 2 * HoldfastServer.Limits.servingShare
         )
 
-        reactor.serveConnections(until: .distantFuture)
+        reactor.core.serveConnections(until: .distantFuture)
         // A turn that runs out of time writes to only a few clients.
         for _ in channels { reactor.turn() }
         #expect(try channels.allSatisfy { try Self.pongs($0) == count })

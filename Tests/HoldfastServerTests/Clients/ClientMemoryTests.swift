@@ -8,6 +8,7 @@ import Testing
 
 @testable import ClusterConfig
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import Requests
 
 @Suite("The memory of clients")
@@ -165,13 +166,16 @@ struct ClientMemoryTests {
         let reactor = bench.reactor
         var request = ByteBuffer(string: "SUBSCRIBE news\r\n")
         bench.connection.received(&request)
-        reactor.serveConnections(until: .distantFuture)
+        reactor.core.serveConnections(until: .distantFuture)
         let delivery = Delivery(Publication(channel: ArraySlice("other".utf8), message: []))
         for _ in 0..<50_000 { reactor.queue(delivery) }
         reactor.turn()
-        #expect(!reactor.messages.isEmpty && !reactor.isBehind && reactor.isTurnScheduled)
+        #expect(
+            !reactor.messages.isEmpty && !reactor.core.turns.isBehind
+                && reactor.core.turns.isScheduled
+        )
         for _ in 0..<50_000 { reactor.queue(delivery) }
-        #expect(reactor.messages.isLong && bench.connection.isOpen)
+        #expect(reactor.messages.length == .long && bench.connection.isOpen)
         reactor.view.ticks += 21_000 / reactor.node.configuration.timing.tick
         reactor.enforceMessageLimits()
         bench.loop.run()
@@ -189,7 +193,7 @@ struct ClientMemoryTests {
             connection.received(&request)
             return connection
         }
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         bench.reactor.queue(
             Delivery(Publication(channel: ArraySlice("news".utf8), message: Self.value))
         )

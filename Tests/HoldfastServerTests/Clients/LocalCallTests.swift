@@ -15,6 +15,7 @@ import Testing
 
 @testable import HoldfastServer
 @testable import HttpPort
+@testable import NodeCore
 @testable import Replica
 @testable import Requests
 
@@ -97,7 +98,7 @@ struct ScriptRunnerTests {
     func withdrawn(hasGone: Bool) throws {
         let bench = try TestNode()
         bench.receive("EVAL \"return redis.call('set', KEYS[1], 1)\" 1 a\r\n")
-        let group = bench.reactor.localGroup(GroupID(1))
+        let group = bench.reactor.core[GroupID(1)]
         _ = group.replica.machine.apply(.raiseLevel(.latest))
         group.scripts = ScriptRunner(group, bench.reactor)
         group.scripts?.add(try #require(bench.submitted.first))
@@ -116,7 +117,7 @@ struct ScriptRunnerTests {
         bench.complete(bench.target(0), with: .array([.null]))
         bench.connection.state.greeted(as: Array(NodeNames.forwarder.utf8))
         for var bytes in [frame.bytes, frame.bytes] { bench.connection.received(&bytes) }
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         bench.connection.dispatcher.forwarded(bench.target(1), .notDone)
         bench.complete(bench.target(2), with: .ok)
         bench.connection.dispatcher.tick()
@@ -129,7 +130,7 @@ struct ScriptRunnerTests {
         bench.receive("EVAL return 1 a\r\nSET b " + String(repeating: "x", count: 10_000))
         #expect(!bench.connection.isReading)
         for _ in 0...bench.reactor.view.patienceTicks { bench.connection.dispatcher.tick() }
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         #expect(bench.connection.isReading)
     }
 
@@ -137,11 +138,11 @@ struct ScriptRunnerTests {
     func afterElection() throws {
         let bench = try TestNode()
         bench.receive("EVAL return 1 a\r\n")
-        let group = bench.reactor.localGroup(GroupID(1))
+        let group = bench.reactor.core[GroupID(1)]
         _ = group.replica.machine.apply(.raiseLevel(.latest))
         bench.answer(.readable(validUntil: nil), in: group.id)
         #expect(bench.connection.dispatcher.postponed.count == 1)
-        #expect(bench.reactor.scriptOrder.isEmpty)
+        #expect(bench.reactor.core.scriptOrder.isEmpty)
     }
 
     @Test(
@@ -154,7 +155,7 @@ struct ScriptRunnerTests {
         bench.receive("STRLEN a\r\nSET a 1\r\n")
         bench.connection.inputEnded()
         bench.complete(bench.target(0), with: .integer(0))
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         #expect(bench.submitted.contains { $0.action.isWrite } != isNode)
         #expect(try bench.written().contains(ErrorReply.recalled.text) == isNode)
     }
@@ -173,7 +174,7 @@ struct ScriptRunnerTests {
         }
         bench.receive("\r\n")
         bench.complete(bench.target(0), with: .integer(0))
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         #expect(try bench.written().contains(ErrorReply.recalled.text) == isSilent)
         bench.receive("SET a 2\r\n")
         #expect(bench.submitted.count { $0.action.isWrite } == (isSilent ? 1 : 2))

@@ -9,6 +9,7 @@ import Replica
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import Requests
 
 @Suite("Redirects of a follower")
@@ -17,19 +18,21 @@ struct RedirectTests {
 
     init() throws {
         bench = try TestNode(peers: [5, 6])
-        for case let group? in bench.reactor.groups { group.requests.redirectTarget = NodeID(2) }
+        for case let group? in bench.reactor.core.groups {
+            group.requests.redirectTarget = NodeID(2)
+        }
     }
 
     @Test("a request is redirected at once")
     func atOnce() throws {
         bench.receive("SET a 1\r\n")
         #expect(try bench.written() == "-MOVED 15495 127.0.0.1:21\r\n")
-        #expect(bench.reactor.dirtyGroups.isEmpty)
+        #expect(bench.reactor.core.dirtyGroups.isEmpty)
     }
 
     @Test("a request goes to the group if that has taken an input since its last turn")
     func afterInput() throws {
-        for case let group? in bench.reactor.groups { bench.reactor.markDirty(group) }
+        for case let group? in bench.reactor.core.groups { bench.reactor.core.markDirty(group) }
         try expectWaiting()
     }
 

@@ -9,6 +9,7 @@ import Replica
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import NodeStorage
 
 @Suite("A new cluster", .serialized)
@@ -81,8 +82,8 @@ struct BootstrapAgreementTests {
     func deafness() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
         let bench = try TestNode(peers: [23, 33], isBootstrapping: true)
-        #expect(bench.reactor.isBootstrapping)
-        let group = try #require(bench.reactor.groups[0])
+        #expect(bench.reactor.core.isBootstrapping)
+        let group = try #require(bench.reactor.core.groups[0])
         let request = VoteRequest(last: .origin, isTransfer: true)
         let message = Message(
             from: NodeID(2),
@@ -90,12 +91,12 @@ struct BootstrapAgreementTests {
             term: Term(1),
             body: .voteRequest(request)
         )
-        bench.reactor.received(message, for: GroupID(0), at: Instant(1))
+        bench.reactor.core.receive(message, for: GroupID(0), at: Instant(1))
         #expect(group.replica.raft.term == .zero)
-        bench.reactor.isBootstrapping = false
-        bench.reactor.received(message, for: GroupID(0), at: Instant(1))
+        bench.reactor.core.isBootstrapping = false
+        bench.reactor.core.receive(message, for: GroupID(0), at: Instant(1))
         #expect(group.replica.raft.term == Term(1))
         // A node without others waits for nobody.
-        #expect(try !TestNode(isBootstrapping: true).reactor.isBootstrapping)
+        #expect(try !TestNode(isBootstrapping: true).reactor.core.isBootstrapping)
     }
 }

@@ -6,6 +6,7 @@ import RaftCore
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 
 private func node(_ id: UInt64, _ port: Int) -> NodeConfiguration {
     NodeConfiguration(

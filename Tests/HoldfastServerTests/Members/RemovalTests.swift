@@ -9,6 +9,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import NodeStorage
 
 @Suite("A node that is removed", .serialized)
@@ -18,7 +19,7 @@ struct RemovalTests {
     @Test("a removal is not reported while it may be undone, nor after it was undone")
     func takenBack() throws {
         let bench = try TestNode(peers: [23])
-        let group = try #require(bench.reactor.groups[0])
+        let group = try #require(bench.reactor.core.groups[0])
         let members = group.replica.raft.membership
         let others = Membership(
             members: members.members.filter { $0.id != bench.node.id },
@@ -41,7 +42,7 @@ struct RemovalTests {
     func applied() throws {
         // Its groups have no members, so the applied membership does not contain this node.
         let bench = try TestNode(first: .join)
-        let group = try #require(bench.reactor.groups[0])
+        let group = try #require(bench.reactor.core.groups[0])
         bench.reactor.membershipChanged(.none, group)
         #expect(group.memberState == .unknown)
         group.memberState = .member
@@ -59,7 +60,7 @@ struct RemovalTests {
     @Test("a removal that other nodes reported is logged once, and again after a return")
     func told() throws {
         let bench = try TestNode()
-        let group = try #require(bench.reactor.groups[0])
+        let group = try #require(bench.reactor.core.groups[0])
         let members = group.replica.raft.membership
         for times in 1...2 {
             bench.reactor.membershipChanged(members, group)

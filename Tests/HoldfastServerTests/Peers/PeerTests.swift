@@ -18,6 +18,7 @@ import TestKit
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import NodeStorage
 @testable import Requests
 
@@ -153,7 +154,7 @@ struct PeerTests {
     func noAdoption() throws {
         #expect(try TestNode().node.hello.origin == .bootstrapped)
         let bench = try TestNode(first: .join)
-        let group = try #require(bench.reactor.groups[0])
+        let group = try #require(bench.reactor.core.groups[0])
         bench.reactor.membershipChanged(
             Membership(bootstrap: bench.node.configuration.nodes),
             group
@@ -195,7 +196,7 @@ struct PeerTests {
         let second = EmbeddedEventLoop()
         let bench = try TestNode(peers: [23, 33], loops: [second])
         let all = bench.node.configuration.nodes
-        let group = try #require(bench.reactor.groups[0])
+        let group = try #require(bench.reactor.core.groups[0])
         bench.reactor.membershipChanged(Membership(bootstrap: Array(all[0...1])), group)
         // Another group's change, which was not reported to the reactors yet.
         let later = bench.node.members.update(GroupID(1), Membership(bootstrap: all))
@@ -220,7 +221,7 @@ struct PeerTests {
             try socket.writeInbound(bytes)
             bench.loop.run()
             second.run()
-            #expect(links.map(\.isLowOnSpace) == [isShort, isShort])
+            #expect(links.map(\.contact.isLowOnSpace) == [isShort, isShort])
         }
         #expect(socket.isActive)
         var bytes = ByteBuffer()
@@ -246,7 +247,7 @@ struct PeerTests {
         bench.loop.run()
         second.run()
         for reactor in bench.reactors {
-            #expect(reactor.clock.isFollowingNodes)
+            #expect(reactor.core.clock.isFollowingNodes)
         }
     }
 
@@ -344,11 +345,11 @@ struct PeerTests {
             bench.words.all(with: "ignored what a peer sent").count == 1,
             "no hello has identified the peer"
         )
-        #expect(!link.isAlive(at: bench.reactor.ticks))
+        #expect(!link.contact.isAlive(at: bench.reactor.ticks))
         let socket = try bench.connect(peer, openedBy: .node)
         try bench.send(answer, over: socket)
         #expect(socket.isActive)
-        #expect(link.isAlive(at: bench.reactor.ticks))
+        #expect(link.contact.isAlive(at: bench.reactor.ticks))
         let back = Message(from: bench.node.id, to: peer, term: Term(1), body: vote)
         bench.node.returnPaths.send(back, group: GroupID(0))
         socket.embeddedEventLoop.run()

@@ -11,6 +11,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import Requests
 
 @Suite("Tickets of forwarded writes")
@@ -108,7 +109,7 @@ struct TicketTests {
         bench.reactor.connections[2] = client
         var bytes = ByteBuffer(string: "SET a 1\r\nSET b 1\r\nSET a 2\r\n")
         client.received(&bytes)
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         #expect(
             (0...2).map { client.pipeline.running($0)?.step?.place } == [.here, .here, .postponed]
         )
@@ -131,7 +132,7 @@ struct TicketTests {
             string: "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n\(value)\r\nDEL a\r\n"
         )
         client.received(&bytes)
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         for sequence: UInt64 in 0...1 {
             let step = try #require(client.pipeline.running(sequence)?.step)
             // The node has no address, so the step returns at once.

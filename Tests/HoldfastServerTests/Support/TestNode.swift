@@ -17,6 +17,7 @@ import Testing
 import Transport
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import NodeStorage
 @testable import Requests
 
@@ -66,7 +67,7 @@ final class TestNode {
         for reactor in reactors {
             reactor.reactors = reactors
             reactor.view.isTogether = false
-            if !isBootstrapping { reactor.isBootstrapping = false }
+            if !isBootstrapping { reactor.core.isBootstrapping = false }
         }
         connection = ClientConnection(channel, .cluster, reactors[0])
         reactors[0].connections[1] = connection
@@ -107,7 +108,7 @@ final class TestNode {
     func receive(_ text: String) {
         var bytes = ByteBuffer(string: text)
         connection.received(&bytes)
-        reactor.serveConnections(until: .distantFuture)
+        reactor.core.serveConnections(until: .distantFuture)
     }
 
     func target(_ sequence: UInt64) -> ReplyTarget {
@@ -115,18 +116,20 @@ final class TestNode {
     }
 
     /// Answers a request as its group would.
-    func complete(_ target: ReplyTarget, with reply: RESPValue) { reactor.send(reply, to: target) }
+    func complete(_ target: ReplyTarget, with reply: RESPValue) {
+        reactor.core.send(reply, to: target)
+    }
 
     /// The requests that the replicas have got, if none is answered yet.
     var submitted: [GroupRequest] {
-        reactor.groups.compactMap { $0?.requests.table }.flatMap { table in
+        reactor.core.groups.compactMap { $0?.requests.table }.flatMap { table in
             (0..<UInt64(table.count)).compactMap { table[RequestToken(rawValue: $0)] }
         }
     }
 
     /// Ends a turn of a group in which its replica gives this answer.
     func queue(_ answer: Answer, to token: UInt64 = 0, in id: GroupID) {
-        let group = reactor.localGroup(id)
+        let group = reactor.core[id]
         var effects = ReplicaEffects()
         effects.redirect = group.requests.redirectTarget
         effects.answers = [(RequestToken(rawValue: token), answer)]
@@ -136,7 +139,7 @@ final class TestNode {
     /// Does the same, and passes the answer on.
     func answer(_ answer: Answer, to token: UInt64 = 0, in id: GroupID) {
         queue(answer, to: token, in: id)
-        while reactor.answerNext(of: reactor.localGroup(id), at: WallClock.now()) {}
+        while reactor.core.answerNext(of: reactor.core[id], at: WallClock.now()) {}
     }
 
     /// Returns what was written to the socket.

@@ -10,6 +10,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import Requests
 
 @Suite("Connections after a change of the users")
@@ -26,7 +27,7 @@ struct ChangedUsersTests {
         Authentication(bench.connection).usersChanged()
         #expect(try bench.written() == "")
         bench.complete(write, with: .status("OK"))
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         return try bench.written()
     }
 
@@ -62,7 +63,7 @@ struct ChangedUsersTests {
         #expect(try bench.written() == "")
         bench.setAccess(stage, .users)
         Authentication(bench.connection).usersChanged()
-        bench.reactor.serveConnections(until: .distantFuture)
+        bench.reactor.core.serveConnections(until: .distantFuture)
         #expect(try bench.written().hasPrefix(stage == .member ? "-NOPERM" : "-UNAVAILABLE"))
     }
 

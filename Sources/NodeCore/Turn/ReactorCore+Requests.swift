@@ -1,64 +1,15 @@
-// Connects the dispatchers of a reactor's clients to the groups and the forwarders. A group may
-// belong to another reactor (event loop); requests and results then travel through outboxes.
+// Connects the dispatchers of a reactor's clients to the groups. A group may belong to another
+// reactor; requests and results then travel through outboxes.
 
-import Bytes
-import ClusterConfig
-import Commands
-import HoldfastWire
-import Keyspace
-import NIOConcurrencyHelpers
-import NIOCore
-import NodeBasics
-import NodeStorage
-import RaftCore
-import Replica
-import Requests
-import Routing
-import StateMachine
-import Transport
+package import Commands
+package import HoldfastWire
+package import Keyspace
+package import RaftCore
+package import Replica
+package import Requests
+package import Routing
 
-/// The result of a request to a group, on its way to another reactor.
-enum GroupReply: Sendable {
-    case result(StepResult)
-    /// Nothing was done: the request has to leave this node, or to wait.
-    case route(Route)
-}
-
-extension Reactor: RequestHost {
-    var now: Instant { MonotonicClock.now() }
-    var timeOfDay: MachineTime { WallClock.now() }
-    var leaders: GroupDirectory { node.board.directory }
-    var scriptSources: any ScriptSources { node.scripts }
-
-    var isTickNear: Bool {
-        let elapsed = now.milliseconds(since: meter.counts.withLockedValue(\.lastTick))
-        return elapsed + Limits.listenMilliseconds > node.configuration.timing.tick
-    }
-
-    func level(of group: GroupID) -> ClusterLevel {
-        node.board.snapshot()[Int(group.rawValue)].level
-    }
-
-    func hasMember(below level: ClusterLevel) -> Bool {
-        node.board.snapshot()[0].membership.members.contains {
-            node.admissions.level(of: $0.id) ?? level < level
-        }
-    }
-
-    func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int {
-        node.subscribers.withLockedValue { $0.audiences(of: channel, in: application) }.reduce(0) {
-            $0 + $1.clients.count
-        }
-    }
-
-    func recordRefusedCommand(by user: [UInt8], from address: String) {
-        node.recordDenial(.commandRefused, by: user, from: address)
-    }
-
-    func reply(to target: ReplyTarget, with work: @escaping @Sendable () -> RESPValue) {
-        Background.run(on: loop, work) { self.send($0, to: target) }
-    }
-
+extension ReactorCore {
     // MARK: Requests
 
     func lookUp(_ request: ClientRequest, in id: GroupID, suitsFollower: Bool) -> Bool {
@@ -74,7 +25,7 @@ extension Reactor: RequestHost {
         return true
     }
 
-    func submit(_ request: GroupRequest) {
+    package func submit(_ request: GroupRequest) {
         guard let group = groups[Int(request.group.rawValue)] else {
             return route(request, .absent)
         }
@@ -82,7 +33,7 @@ extension Reactor: RequestHost {
     }
 
     /// Submits a request that no script holds back.
-    func submit(_ request: GroupRequest, to group: LocalGroup) {
+    package func submit(_ request: GroupRequest, to group: LocalGroup) {
         guard group.memberState != .removed else { return route(request, .absent) }
         switch group.requests.submit(
             request,
@@ -97,10 +48,10 @@ extension Reactor: RequestHost {
         }
     }
 
-    private func scripts(of group: LocalGroup) -> ScriptRunner {
-        let runner = group.scripts ?? ScriptRunner(group, self)
-        group.scripts = runner
-        return runner
+    private func scripts(of group: LocalGroup) -> any GroupScripts {
+        let scripts = group.scripts ?? host.makeScripts(for: group)
+        group.scripts = scripts
+        return scripts
     }
 
     private func route(_ request: GroupRequest, _ replica: Route.LocalReplica) {
@@ -110,26 +61,22 @@ extension Reactor: RequestHost {
             replica: replica,
             elsewhere: request.elsewhere,
             attempt: request.ticksWaited
-        ) { peers.hasAddress(of: $0) }
+        ) { host.hasAddress(of: $0) }
         guard case .reactor(let owner) = route else { return send(route, to: request.target) }
         outgoing[owner].requests.append(request)
         scheduleTurn()
     }
 
-    func forward(_ forward: Forward) {
-        if let forwarder = peers.forwarder(for: forward.lane) { return forwarder.send(forward) }
-        view.clients[forward.target.connection]?.forwarded(forward.target, .notDone)
-    }
-
+    /// Called as a turn begins.
     func withdrawWrites(of clients: Set<UInt64>) {
-        for forwarder in peers.writeForwarders { forwarder.withdraw(clients) }
+        host.withdrawForwardedWrites(of: clients)
         dropWaitingWrites(of: clients, at: index)
-        for other in reactors where other !== self {
-            other.loop.execute { [index] in other.dropWaitingWrites(of: clients, at: index) }
+        for other in outgoing.indices where other != index {
+            host.pass(Outbox(withdrawal: (clients, index)), to: other)
         }
     }
 
-    private func dropWaitingWrites(of clients: Set<UInt64>, at reactor: Int) {
+    func dropWaitingWrites(of clients: Set<UInt64>, at reactor: Int) {
         for case let group? in groups {
             group.scripts?.withdraw(clients, at: reactor)
             guard group.replica.hasParkedRequests else { continue }
@@ -143,45 +90,45 @@ extension Reactor: RequestHost {
         }
     }
 
-    /// Doubts all unanswered requests if this loop has not run for a while.
-    func checkForPause(at now: Instant) {
+    /// Doubts all unanswered requests if this reactor has not run for a while.
+    package func checkForPause(at now: Instant) {
         guard
             view.clients.checkForPause(atMilliseconds: now.milliseconds(since: .zero), tick: ticks)
         else { return }
-        for forwarder in peers.writeForwarders { forwarder.withdrawAll() }
+        host.withdrawForwardedWrites(of: nil)
     }
 
     // MARK: Results
 
     /// Passes on a few lookups of a group, or one other answer. Returns `false` if it has none.
-    func answerNext(of group: LocalGroup, at nodeTime: MachineTime) -> Bool {
+    package func answerNext(of group: LocalGroup, at nodeTime: MachineTime) -> Bool {
         let time = max(nodeTime, group.replica.time)
         var count = 0
         while let lookup = group.requests.nextLookup(
             from: &group.replica,
             now: time,
-            clock: MonotonicClock.now
+            clock: { host.now }
         ) {
             lookup.deliver()
             count += 1
-            if count == Limits.servingShare { return true }
+            if count == Limits.lookupsInRow { return true }
         }
         guard
             let (request, verdict) = group.requests.next(
                 from: &group.replica,
                 now: time,
-                clock: MonotonicClock.now
+                clock: { host.now }
             )
         else { return false }
         switch verdict {
         case .result(let result): send(result, to: request.target)
         case .unknownID(let result, let address):
-            node.guesses.record(address, at: now)
+            host.recordUnknownID(from: address)
             send(result, to: request.target)
         case .redirect(let leader): route(request, .follows(leader))
         case .again: submit(request)
-        case .longRead(let time): readLater(request, in: group, now: time)
-        case .backup: beginBackup(request.target, group)
+        case .longRead(let time): host.readLater(request, in: group, now: time)
+        case .backup: host.beginBackup(request.target, group)
         case .script(let answer, let token): scripts(of: group).receive(answer, token, for: request)
         case .failed(let answer): fail(request, with: answer, group)
         }
@@ -189,38 +136,33 @@ extension Reactor: RequestHost {
     }
 
     /// Passes on an answer by which the replica does not serve a request.
-    func fail(_ request: GroupRequest, with answer: Answer, _ group: LocalGroup) {
+    package func fail(_ request: GroupRequest, with answer: Answer, _ group: LocalGroup) {
         if case .redirect(let leader) = answer { return route(request, .follows(leader)) }
-        let name = node.localNode.name
-        let full = fullVoter(of: group)?.peer.name ?? name
+        let name = host.name(of: directory.localNode)
+        let full = fullVoter(of: group).map { host.name(of: $0.id) } ?? name
         send(
             group.requests.failure(answer, of: request, nodeName: name, fullNode: full),
             to: request.target
         )
     }
 
-    func send(_ reply: RESPValue, to target: ReplyTarget) {
+    package func send(_ reply: RESPValue, to target: ReplyTarget) {
         send(StepResult.value(reply), to: target)
     }
 
     /// Passes a result to the client's dispatcher. Drops it if the client is gone.
-    func send(_ result: StepResult, to target: ReplyTarget) {
+    package func send(_ result: StepResult, to target: ReplyTarget) {
         guard target.reactor == index else { return post(.result(result), to: target) }
         view.clients[target.connection]?.receive(result, for: target)
     }
 
-    func send(_ route: Route, to target: ReplyTarget) {
+    package func send(_ route: Route, to target: ReplyTarget) {
         guard target.reactor == index else { return post(.route(route), to: target) }
         view.clients[target.connection]?.follow(route, for: target)
     }
 
-    private func post(_ reply: GroupReply, to target: ReplyTarget) {
+    private func post(_ reply: Outbox.Reply, to target: ReplyTarget) {
         outgoing[target.reactor].replies.append((target, reply))
         scheduleTurn()
     }
-}
-
-extension Timing {
-    /// Ticks after which a client may have given a request up.
-    var patienceTicks: Int { max(2, electionTicks / 2) }
 }

@@ -1,46 +1,39 @@
 // What a reactor keeps for each of its groups.
 
-import RaftCore
-import Replica
-import Requests
+package import RaftCore
+package import Replica
+package import Requests
 import StateMachine
 
 /// A group's replica, with its effects that are still to be executed.
-final class LocalGroup {
-    let id: GroupID
-    var replica: Replica
-    var effects = ReplicaEffects()
-    let requests: GroupRequests
+package final class LocalGroup {
+    package let id: GroupID
+    package var replica: Replica
+    package var effects = ReplicaEffects()
+    package let requests: GroupRequests
     /// Whether the replica has received input since its last turn.
-    var isDirty = false
-    /// The reply targets of pending membership changes.
-    var changes: [ChangeToken: ChangeRequest] = [:]
-    var lastChangeToken: UInt64 = 0
-    var memberState = MemberState.unknown
-    /// Whether the replica was fetching lost log entries from other nodes at the last check.
-    var wasRepairing = false
-    /// The backups that wait for a snapshot.
-    var backups: [BackupWaiter] = []
+    package internal(set) var isDirty = false
+    package var memberState = MemberState.unknown
     /// `nil` until the first script.
-    var scripts: ScriptRunner?
+    var scripts: (any GroupScripts)?
     /// The position at which a leader has reported a membership without this node, since the last
     /// tick.
-    var excludedAt: LogPosition?
+    package var excludedAt: LogPosition?
     /// Whether the files of a dropped replica are being removed. The empty one gets no input yet.
-    var isDropping = false
+    package var isDropping = false
     /// The group's part in `NodeContext.memoryUse`.
-    var countedBytes = 0
+    package var countedBytes = 0
     /// Its parts in `NodeContext.backlog` and `freeableBytes`.
-    var countedBacklog = 0
-    var countedFreeable = 0
+    package var countedBacklog = 0
+    package var countedFreeable = 0
     /// Its parts in `NodeContext.applicationMemory`.
-    var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)
+    package var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)
     /// What its other members store of each application outside it, as of their last notices.
-    var storedByMembers: [NodeID: [Int]] = [:]
+    package var storedByMembers: [NodeID: [Int]] = [:]
     /// For how many ticks the replica has had no leader, or no disk space for its entries.
-    var ticksWithoutUpdates = 0
+    package var ticksWithoutUpdates = 0
     /// Whether the memory of another node that holds the group was full at the last tick.
-    var hasFullVoter = false
+    package var hasFullVoter = false
 
     /// This node's membership state, according to the group's log.
     ///
@@ -48,7 +41,7 @@ final class LocalGroup {
     ///
     /// It returns to `member` from any state when a membership that contains the node is in force
     /// again.
-    enum MemberState: Hashable {
+    package enum MemberState: Hashable {
         /// The node has not been a member since it started.
         case unknown
         case member

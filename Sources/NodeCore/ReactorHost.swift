@@ -1,0 +1,94 @@
+// The border between a `ReactorCore` and the process around it: the server's event loop, or the
+// simulator. The host has the clocks, sockets, disk and threads. It executes what the core decides.
+
+import Commands
+import HoldfastWire
+package import Keyspace
+package import RaftCore
+package import Replica
+package import Requests
+
+package protocol ReactorHost: RequestHost {
+    var core: ReactorCore { get }
+
+    // MARK: Turns
+
+    /// Whether the time of a phase is used up.
+    func isPast(_ deadline: Instant) -> Bool
+    /// Arranges one call of `ReactorCore.turn`. With `afterPause`, the sockets are polled first.
+    func requestTurn(afterPause: Bool)
+    /// Records for how long a turn has advanced its groups.
+    func recordGroupTime(since start: Instant)
+    /// Sends the posted messages to the peers, and the turn's batches to the disk.
+    func sendToPeersAndDisk()
+    /// Sends the forwarded requests to other nodes.
+    func sendForwards()
+    /// Arranges a call of `ReactorCore.process` at another reactor.
+    func pass(_ outbox: ReactorCore.Outbox, to reactor: Int)
+
+    // MARK: Groups
+
+    /// Sets the limits on memory for a group's turn.
+    func limitMemory(of group: LocalGroup)
+    /// Executes the effects of a group's turn, except its messages and answers.
+    func executeEffects(of group: LocalGroup)
+    func makeScripts(for group: LocalGroup) -> any GroupScripts
+    func beginBackup(_ target: ReplyTarget, _ group: LocalGroup)
+    func readLater(_ request: GroupRequest, in group: LocalGroup, now: MachineTime)
+    func recordUnknownID(from address: ArraySlice<UInt8>)
+
+    // MARK: Peers
+
+    /// Queues a message for the next `sendToPeersAndDisk`.
+    func post(_ message: Message, of group: GroupID)
+    func sendVitals()
+    /// Lets the links and forwarders do their periodic work.
+    func tickLinks()
+    func hasAddress(of node: NodeID) -> Bool
+    func name(of node: NodeID) -> String
+    /// Returns the writes that wait to be forwarded to their clients; with `nil`, those of all.
+    func withdrawForwardedWrites(of clients: Set<UInt64>?)
+    /// Returns the requests that wait for a peer.
+    func stopWaiting(for peer: NodeID)
+
+    // MARK: Subscribers
+
+    /// See `Replica.publishesSince`.
+    var publishesSince: MachineTime? { get }
+    /// Delivers messages for at most about `time` nanoseconds, and returns what remains.
+    func deliverMessages(for time: UInt64) -> QueueLength
+}
+
+extension ReactorHost {
+    package func lookUp(_ request: ClientRequest, in group: GroupID, suitsFollower: Bool) -> Bool {
+        core.lookUp(request, in: group, suitsFollower: suitsFollower)
+    }
+
+    package func submit(_ request: GroupRequest) { core.submit(request) }
+    package func withdrawWrites(of clients: Set<UInt64>) { core.withdrawWrites(of: clients) }
+    package func scheduleTurn() { core.scheduleTurn() }
+}
+
+package enum QueueLength {
+    case empty, short
+    /// Clients must slow down, or the queue would overflow.
+    case long
+}
+
+/// A connection whose replies leave when a turn ends.
+package protocol ReplySender: AnyObject {
+    func flush()
+}
+
+/// The scripts that wait or run in one group.
+package protocol GroupScripts: AnyObject {
+    func add(_ request: GroupRequest)
+    /// Returns whether the request waits here, because a script has the group to itself.
+    func holds(_ request: GroupRequest) -> Bool
+    /// Runs one script, if any may run.
+    func runNext()
+    /// Handles the replica's answer to a run, or to a script that has waited for the leader.
+    func receive(_ answer: Answer, _ token: RequestToken, for request: GroupRequest)
+    /// Returns the waiting writes and scripts of a reactor's clients to their dispatchers.
+    func withdraw(_ clients: Set<UInt64>, at reactor: Int)
+}

@@ -1,0 +1,41 @@
+// What the cores of one node share. Each property is immutable or has its own lock.
+
+package import Fitness
+package import NIOConcurrencyHelpers
+package import RaftCore
+
+/// The node's timeouts, in ticks.
+package struct Timeouts: Sendable {
+    let tickMilliseconds: Int
+    let election: Int
+    let parking: Int
+    let commit: Int
+    let diskStall: Int
+
+    package init(tickMilliseconds: Int, election: Int, parking: Int, commit: Int, diskStall: Int) {
+        (self.tickMilliseconds, self.election) = (tickMilliseconds, election)
+        (self.parking, self.commit, self.diskStall) = (parking, commit, diskStall)
+    }
+}
+
+package final class SharedState: Sendable {
+    let timeouts: Timeouts
+    let reactorCount: Int
+    package let fitness: NIOLockedValueBox<Fitness>
+    /// For each peer, counts the ticks of all reactors in which a message came from it.
+    let signsOfLife = NIOLockedValueBox<[NodeID: Int]>([:])
+
+    /// `process` must differ for each start of the node.
+    package init(of node: NodeID, process: UInt64, reactorCount: Int, _ timeouts: Timeouts) {
+        (self.timeouts, self.reactorCount) = (timeouts, reactorCount)
+        fitness = NIOLockedValueBox(
+            Fitness(
+                of: node,
+                process: process,
+                tickMilliseconds: timeouts.tickMilliseconds,
+                electionTicks: timeouts.election,
+                diskStallTicks: timeouts.diskStall
+            )
+        )
+    }
+}
