@@ -132,6 +132,17 @@ extension Action {
         }
     }
 
+    /// Returns about the memory of a long read's reply; `nil` if it can be as large as any.
+    package func copiedBytes(in machine: StateMachine) -> Int? {
+        switch self {
+        case .readKeys(let call): machine.keyspace.replyBytes(of: call)
+        case .read(_, .events): machine.eventBytes
+        case .read(_, .sessions(let subject, let application)):
+            machine.sessionCount(of: subject[...], in: application) * 2_048
+        default: nil
+        }
+    }
+
     /// Returns the reply to a read of keys.
     package func read(_ keyspace: Keyspace, now: MachineTime) -> RESPValue {
         switch self {

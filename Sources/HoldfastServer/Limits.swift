@@ -26,18 +26,9 @@ enum Limits {
     static let namedTopicsPerStep = 1_024
     /// If that thread has to end the subscriptions of this many connections, new ones wait for it.
     static let waitingTopicEndsMax = 16
-    /// Maximum long reads that wait at a reactor.
-    static let longReadsMax = 4_096
-    /// Ticks between long reads while the clients are short of memory.
-    static let longReadPauseTicks = 5
-    /// Maximum ticks for which a long read waits for room in the machine.
-    static let longReadRoomTicks = 20
 
     // MARK: Memory of clients
 
-    /// What all clients may hold without `limits.max-memory`, and at least with it.
-    static let clientBytesDefault = 1024 * 1024 * 1024
-    static let clientBytesMin = 128 * 1024 * 1024
     /// Ticks between two checks of the process's memory, and of the host's.
     static let memoryCheckTicks = 5
     static let hostMemoryTicks = 200
@@ -48,14 +39,9 @@ enum Limits {
     static let topicBytes = 256
     /// An incomplete request from this size on waits its turn if memory is short: any login fits.
     static let largeRequestBytes = 128 * 1024
-    /// Ticks after which such a turn passes to the next client, and if its request runs.
-    static let largeRequestTicks = 10
-    static let busyLargeRequestTicks = 100
     /// Its client is closed if so many ticks, several retransmissions, bring fewer bytes than this.
     static let stalledRequestTicks = 40
     static let uploadStepBytes = 32 * 1024
-    /// The unread input of closed connections that a reactor takes between two turns: 10 ms.
-    static let unaskedBytesMax = 8 * 1024 * 1024
     /// Ticks after which the stored values in a client's unsent replies count as its own: if it
     /// reads nothing, and if it reads.
     static let sharedReplyTicks = 20

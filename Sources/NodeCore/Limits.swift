@@ -1,4 +1,4 @@
-// The limits of a reactor's turns, each with its reason.
+// The limits of a reactor's turns and of its memory, each with its reason.
 
 enum Limits {
     // MARK: Turns
@@ -21,4 +21,20 @@ enum Limits {
     static let servingTimeWhenBehind: UInt64 = 100_000
     /// The lookups that are answered between two readings of the clock.
     static let lookupsInRow = 16
+
+    // MARK: Memory
+
+    /// Ticks between two comparisons of the logs, and of the histories, of all groups.
+    static let logCheckTicks = 5
+    /// Maximum long reads that wait at a reactor.
+    static let longReadsMax = 4_096
+    /// Ticks between long reads while the clients are short of memory.
+    static let longReadPauseTicks = 5
+    /// Maximum ticks for which a long read waits for room in the memory.
+    static let longReadRoomTicks = 20
+    /// Ticks after which the turn of a large request passes to the next client, and if it runs.
+    static let largeRequestTicks = 10
+    static let busyLargeRequestTicks = 100
+    /// The unread input of closed connections that a reactor takes between two turns: 10 ms.
+    static let unaskedBytesMax = 8 * 1024 * 1024
 }

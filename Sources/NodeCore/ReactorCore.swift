@@ -55,6 +55,7 @@ package final class ReactorCore {
     /// The time of day that the groups led here write into their logs.
     package var clock: SteadyClock
     package var balance = LeaderBalance()
+    package var memory = ReactorMemory()
     /// Searching so few is faster than hashing an id.
     package var peers: [PeerContact] = []
     /// Whether the cluster has not started yet: then messages to the groups are dropped, so no
@@ -120,6 +121,7 @@ package final class ReactorCore {
             markDirty(group)
         }
         tickPeers()
+        tickMemory()
         view.clients.tick()
         balance.isLowOnSpace = space != .ample
         balanceLeaders()

@@ -28,14 +28,26 @@ package protocol ReactorHost: RequestHost {
 
     // MARK: Groups
 
-    /// Sets the limits on memory for a group's turn.
-    func limitMemory(of group: LocalGroup)
-    /// Executes the effects of a group's turn, except its messages and answers.
+    /// Executes the effects of a group's turn, except its messages, answers and long commands.
     func executeEffects(of group: LocalGroup)
     func makeScripts(for group: LocalGroup) -> any GroupScripts
     func beginBackup(_ target: ReplyTarget, _ group: LocalGroup)
-    func readLater(_ request: GroupRequest, in group: LocalGroup, now: MachineTime)
     func recordUnknownID(from address: ArraySlice<UInt8>)
+
+    // MARK: Memory
+
+    func readProcess() -> ProcessReading
+    /// Closes a client of any reactor, later.
+    func evict(_ client: ClientID, limit: Int)
+    /// Runs `work` on another thread, and then `finish` on this one. All of a node's work that runs
+    /// `serially` shares one thread.
+    func runInBackground<Value: Sendable>(
+        _ work: @escaping @Sendable () -> Value,
+        serially: Bool,
+        then finish: @escaping (Value) -> Void
+    )
+    /// Takes a finished command, and frees its state on another thread.
+    func releaseInBackground(_ command: inout LongCommand?)
 
     // MARK: Peers
 

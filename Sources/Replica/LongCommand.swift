@@ -13,6 +13,8 @@ package struct LongCommand: Sendable {
     let command: Command
     var machine: StateMachine
     var hasWaiter = true
+    /// The most memory that it copies.
+    package internal(set) var copiedBytes = 0
     private(set) var outcome: Outcome?
 
     init(_ command: Command, number: Int, at position: LogPosition, machine: StateMachine) {

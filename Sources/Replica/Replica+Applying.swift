@@ -114,8 +114,8 @@ extension Replica {
     /// Does the work of an entry before its commands. Returns `false` if it has no room yet.
     private mutating func begin(_ entry: inout EntryInProgress) -> Bool {
         let commands = entry.commands
-        if let limit = memoryLimit, let long = tuning.stepsPerCommandMax,
-            !entry.room.admits(commands, longSteps: long, limit: limit, at: ticks, in: machine)
+        if let permissions = memoryLimit?.permissions, let long = tuning.stepsPerCommandMax,
+            !entry.room.admits(commands, longSteps: long, permissions: permissions, at: ticks, in: machine)
         {
             onApply?(.paused)
             return false
@@ -219,6 +219,7 @@ extension Replica {
             at: entry.position,
             machine: copy
         )
+        long.copiedBytes = entry.room.copiedBytes ?? Steps.copiedBytes(Price.budget.steps)
         long.hasWaiter = entry.next < entry.waiters.writes.count
         effects.longCommands = [long]
         entry.isWaiting = true

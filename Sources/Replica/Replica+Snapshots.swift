@@ -16,7 +16,7 @@ extension Replica {
             snapshots.isDue(at: applied, storedIndex: stored, stateBytes: stateBytes, tick: ticks)
         else { return }
         if snapshots.canPostpone(at: applied, storedIndex: stored, stateBytes: stateBytes),
-            memoryLimit?.logRoom.isUsedUp != true, raft.strandsFollower(snapshotAt: applied)
+            memoryLimit?.permissions.logBytes ?? .max > 0, raft.strandsFollower(snapshotAt: applied)
         {
             return snapshots.postpone(in: ticks)
         }

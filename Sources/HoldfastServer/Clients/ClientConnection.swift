@@ -105,7 +105,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         guard phase != .closed else { return }
         guard
             isReading || parser.bufferedBytes < Limits.largeRequestBytes
-                || reactor.unaskedInput.admit(bytes.readableBytes, of: id)
+                || reactor.core.memory.unaskedInput.admit(bytes.readableBytes, of: id)
         else { return dropUnread() }
         dispatcher.received(byteCount: bytes.readableBytes)
         upload.bytes += bytes.readableBytes
@@ -273,7 +273,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         if output.hasBacklog { countMemory() }
         guard isShortOfMemory else { return }
         if pipeline.running(pipeline.front) != nil {
-            reactor.largeRequests.extendTurn(of: id, at: reactor.ticks)
+            reactor.core.memory.largeRequests.extendTurn(of: id, at: reactor.ticks)
         } else if isReading, pipeline.isEmpty, unstartedInput == .partial,
             parser.bufferedBytes >= Limits.largeRequestBytes
         {
@@ -283,7 +283,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
                 "closed a client that stalls within a large request, because memory is short",
                 metadata: ["client": "\(remoteEndpoint)", "bytes": "\(heldBytes)"]
             )
-            reactor.node.clientMemory.withLockedValue { $0.evict(clientID) }
+            reactor.node.shared.memory.withLockedValue { $0.clients.evict(clientID) }
             close(
                 with: .notDone("OVERLOADED memory is short, and the rest of this request is late")
             )
@@ -372,14 +372,14 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     // MARK: Memory
 
     /// Whether the connection must finish its requests before it takes another.
-    private var isShortOfMemory: Bool { countedBytes > 0 && reactor.areClientsShortOfMemory }
+    private var isShortOfMemory: Bool { countedBytes > 0 && reactor.core.memory.permissions.slowsClients }
 
     /// Whether the connection may read more of an incomplete request.
     private var mayReadOn: Bool {
         parser.bufferedBytes < Limits.largeRequestBytes || !isShortOfMemory
             // A slow client needs no turn to be noticed, and a node limits what it sends.
             || upload.bytes < Limits.uploadStepBytes || state.isFromNode
-            || reactor.largeRequests.enter(id, at: reactor.ticks)
+            || reactor.core.memory.largeRequests.enter(id, at: reactor.ticks)
     }
 
     var heldBytes: Int {
@@ -394,9 +394,9 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     private func countMemory() {
         let bytes = heldBytes / Limits.uncountedBytes * Limits.uncountedBytes
         guard bytes != countedBytes, phase != .closed else { return }
-        if bytes < countedBytes, pipeline.isEmpty { reactor.endLargeRequest(of: id) }
+        if bytes < countedBytes, pipeline.isEmpty { reactor.core.endLargeRequest(of: id) }
         countedBytes = bytes
-        reactor.record(bytes, heldBy: clientID)
+        reactor.core.record(bytes, heldBy: clientID)
     }
 
     func evict(limit: Int) {
@@ -420,7 +420,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
             "dropped the unread requests of a client that has closed, because many did so at once",
             metadata: ["client": "\(remoteEndpoint)"]
         )
-        reactor.node.clientMemory.withLockedValue { $0.evict(clientID) }
+        reactor.node.shared.memory.withLockedValue { $0.clients.evict(clientID) }
         close(
             with: .notDone(
                 "OVERLOADED too many clients have closed before their requests were read"
@@ -466,8 +466,8 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     func closed() {
         phase = .closed
         dispatcher.close()
-        reactor.node.clientMemory.withLockedValue { $0.closed(clientID) }
-        reactor.endLargeRequest(of: id)
+        reactor.node.shared.memory.withLockedValue { $0.clients.closed(clientID) }
+        reactor.core.endLargeRequest(of: id)
         reactor.topicChanges.dropChange(of: id)
         Subscriber(self).endAll {}
         // Only now: many clients, nodes among them, log in only after a reply with NOAUTH.

@@ -7,6 +7,7 @@ import Keyspace
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
+import NodeCore
 import NodeStorage
 import RaftCore
 import Requests
@@ -67,7 +68,7 @@ struct NodeCommands {
         case .salt(let name): return reactor.node.users.salt(of: name).map(RESPValue.text) ?? .null
         case .slowLog(let command): return reactor.statistics.reply(to: command, of: client)
         case .report:
-            reactor.readLater(for: target) { [node = reactor.node] in
+            reactor.core.readLater(for: target, copying: 0) { [node = reactor.node] in
                 {
                     node.diagnosis.withLockedValue { $0 }?.reply(of: node)
                         ?? RESPValue(.notDone("UNAVAILABLE the node is starting"))
@@ -136,7 +137,7 @@ struct NodeCommands {
         reply: @escaping @Sendable ([String]) -> RESPValue
     ) {
         let search = ClientSearch(filter, from: connection, closes: closes)
-        reactor.readLater(for: target) { { reply(search.run()) } }
+        reactor.core.readLater(for: target, copying: 0) { { reply(search.run()) } }
     }
 
     /// Lists the users as Redis does, with the role instead of a command category.

@@ -7,7 +7,9 @@ import Glibc
 import Keyspace
 import NIOConcurrencyHelpers
 import NodeBasics
+import NodeCore
 import RaftCore
+import Replica
 import Requests
 import StateMachine
 import Synchronization
@@ -125,8 +127,8 @@ struct NodeInfo {
             "used_memory:\(report.memoryBytes)", "maxmemory:\(report.memoryBytesMax)",
             "maxmemory_policy:noeviction", "used_memory_dataset:\(report.datasetBytes)",
             "mem_clients_normal:\(report.clients.memoryBytes)",
-            "mem_backlog:\(node.backlog.load(ordering: .relaxed))",
-            "allocator_frag_bytes:\(node.unusedBytes.load(ordering: .relaxed))",
+            "mem_backlog:\(node.shared.memory.withLockedValue(\.use.backlog))",
+            "allocator_frag_bytes:\(node.memoryWatch.withLockedValue(\.unusedBytes))",
             "total_system_memory:\(node.memoryWatch.withLockedValue(\.hostBytes))",
         ] + resident + parts
     }

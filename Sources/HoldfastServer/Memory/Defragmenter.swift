@@ -22,17 +22,14 @@ struct Defragmenter {
     /// After a pass that moves less, the unused memory is not between records.
     private static let usefulBytes = 1024 * 1024
 
-    /// Returns the unused memory beyond what the end of each log leaves between the records.
-    static func excess(unused: Int, data: Int) -> Int { max(0, unused - max(24 << 20, data / 8)) }
-
-    /// Continues the pass. A snapshot may pin the old copies, so they count against `room`.
-    mutating func tick(_ groups: [LocalGroup?], room: LogRoom) {
+    /// Continues the pass.
+    mutating func tick(_ groups: [LocalGroup?], bytesMax: Int) {
         guard pausedTicks == 0 else { return pausedTicks -= 1 }
         allocator_use_cache(false)
         defer { allocator_use_cache(true) }
         let end = MonotonicClock.now().advanced(by: Self.timePerTick)
         var moved = 0
-        while group < groups.count, moved < room.bytes / 2, MonotonicClock.now() < end {
+        while group < groups.count, moved < bytesMax, MonotonicClock.now() < end {
             guard let local = groups[group],
                 position < local.replica.inspect({ $0.machine.keyspace.records.slots })
             else {

@@ -4,13 +4,15 @@
 import ClusterStatus
 import Logging
 import NodeBasics
+import NodeCore
 import RaftCore
-import Replica
 
 struct MemoryWatch: Sendable {
-    var machineBytes = HostLimits().bytes
+    var physicalBytes = HostLimits().bytes
     private var allowedBytes = Int.max
-    var hostBytes: Int { min(machineBytes, allowedBytes) }
+    var hostBytes: Int { min(physicalBytes, allowedBytes) }
+    /// See `allocator_unused_bytes`.
+    var unusedBytes = 0
     private(set) var warnings: [MemoryWarning] = []
     /// How long writes have waited for snapshots.
     private(set) var slowedMilliseconds = 0
@@ -32,7 +34,7 @@ struct MemoryWatch: Sendable {
         let new = MemoryWarning.allCases.filter { warning in
             switch warning {
             case .limitTooHigh:
-                limit > 0 && LogBudget.machineBytes(forLimit: limit) / 10 * 8 > hostBytes
+                limit > 0 && MemoryGovernor.hostBytes(forLimit: limit) / 10 * 8 > hostBytes
             case .noLimit: limit == 0 && max(2 * data, resident / 2 * 3) > usable
             case .nearlyOut: resident > usable
             case .slowed: recentlySlowed >= 1_000

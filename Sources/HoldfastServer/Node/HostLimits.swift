@@ -9,16 +9,33 @@ struct HostLimits {
     /// The directory that contains /proc and /sys; tests use their own.
     var root = ""
 
+    /// Above `memory.high` the kernel ends no process, but slows it down until it is useless.
     var bytes: Int {
         let physical = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
-        let limits = settings("memory.max") + settings("memory.limit_in_bytes", of: "memory")
-        return limits.compactMap(\.first).reduce(max(0, physical), min)
+        let files =
+            groups().flatMap { [$0 + "/memory.max", $0 + "/memory.high"] }
+            + groups(of: "memory").map { $0 + "/memory.limit_in_bytes" }
+        return files.compactMap { numbers($0).first }.reduce(max(0, physical), min)
     }
 
-    /// `System.coreCount` knows a container's quota, but not that of a service or of a pod.
+    /// `System.coreCount` knows a container's quota, but not that of a service or of a pod, nor the
+    /// processors that `taskset` or `CPUAffinity` allow.
     var cores: Int {
-        settings("cpu.max").filter { $0.count == 2 && $0[0] > 0 && $0[1] > 0 }
-            .reduce(System.coreCount) { min($0, ($1[0] - 1) / $1[1] + 1) }
+        let quotas =
+            groups().map { numbers($0 + "/cpu.max") }
+            + groups(of: "cpu").map {
+                numbers($0 + "/cpu.cfs_quota_us") + numbers($0 + "/cpu.cfs_period_us")
+            }
+        return quotas.filter { $0.count == 2 && $0[0] > 0 && $0[1] > 0 }
+            .reduce(min(System.coreCount, allowedProcessors)) { min($0, ($1[0] - 1) / $1[1] + 1) }
+    }
+
+    private var allowedProcessors: Int {
+        let name = "Cpus_allowed:".utf8
+        let mask = lines("/proc/self/status").first { $0.starts(with: name) }?.dropFirst(name.count)
+        let digits = (mask ?? []).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+        let count = digits.reduce(0) { $0 + $1.nonzeroBitCount }
+        return count > 0 ? count : .max
     }
 
     /// What `ulimit -v` and `-d` leave. They also count mapped pages that are not resident.
@@ -34,28 +51,36 @@ struct HostLimits {
         }
     }
 
-    /// Returns the numbers in a file of each control group. Only version 1 has a `controller`.
-    private func settings(_ file: String, of controller: String = "") -> [[Int]] {
-        lines("/proc/self/cgroup").flatMap { line -> [[Int]] in
+    /// Returns the directories of the control groups. Only version 1 has a `controller`.
+    private func groups(of controller: String = "") -> [String] {
+        lines("/proc/self/cgroup").flatMap { line -> [String] in
             // The hierarchy, its controllers (none in version 2), and the path.
-            let fields = line.split(
-                separator: UInt8(ascii: ":"),
-                maxSplits: 2,
-                omittingEmptySubsequences: false
-            )
-            guard fields.count == 3, fields[1].elementsEqual(controller.utf8)
+            let fields = Self.split(line, at: ":", maxSplits: 2)
+            guard fields.count == 3,
+                Self.split(fields[1], at: ",").contains(where: { $0.elementsEqual(controller.utf8) })
             else { return [] }
-            let names = fields[2].split(separator: UInt8(ascii: "/")).map(Self.text)
-            // Ancestors limit a group too, and a container sees its own group as the root.
-            return (0...names.count).compactMap { depth in
-                let path = (["/sys/fs/cgroup", controller] + names.prefix(depth) + [file]).joined(
-                    separator: "/"
-                )
-                return lines(path).first?.split(separator: UInt8(ascii: " ")).compactMap {
-                    Int(Self.text($0))
+            let names = Self.split(fields[2], at: "/").filter { !$0.isEmpty }.map(Self.text)
+            // A hierarchy with several controllers is mounted by all their names, or linked by each.
+            return Set([controller, Self.text(fields[1])]).flatMap { mount in
+                // Ancestors limit a group too, and a container sees its own group as the root.
+                (0...names.count).map {
+                    (["/sys/fs/cgroup", mount] + names.prefix($0)).joined(separator: "/")
                 }
             }
         }
+    }
+
+    private func numbers(_ path: String) -> [Int] {
+        Self.split(lines(path).first ?? [], at: " ").compactMap { Int(Self.text($0)) }
+    }
+
+    private static func split(
+        _ bytes: ArraySlice<UInt8>,
+        at separator: Unicode.Scalar,
+        maxSplits: Int = .max
+    ) -> [ArraySlice<UInt8>] {
+        let byte = UInt8(ascii: separator)
+        return bytes.split(separator: byte, maxSplits: maxSplits, omittingEmptySubsequences: false)
     }
 
     private static func text(_ bytes: ArraySlice<UInt8>) -> String {

@@ -12,6 +12,7 @@ import NodeCore
 import NodeStorage
 import PeerWire
 import RaftCore
+import Replica
 import Routing
 import StateMachine
 import Synchronization
@@ -46,31 +47,17 @@ final class NodeContext: Sendable {
     /// One for each reactor.
     let meters: [ReactorMeter]
     let slowLog = SlowLog()
-    /// The sums of `Replica.memoryUse` over all groups.
-    let memoryUse = Atomic(0)
-    let backlog = Atomic(0)
-    /// See `MemoryLimit.freeableBytes`.
-    let freeableBytes = Atomic(0)
-    /// The size of the process at the last tick, or after long work. 0 without a limit on memory.
-    let residentBytes = Atomic(0)
-    /// The long reads and long commands that run, or wait for a thread.
-    let longWorkCount = Atomic(0)
     /// Whether a reactor has seen writes wait for a snapshot, since `Housekeeper` last asked.
     let wasSlowed = Atomic(false)
-    /// See `allocator_unused_bytes`.
-    let unusedBytes = Atomic(0)
     /// How far the host's clock is ahead of most others.
     let clockOffsetSeconds = Atomic(0)
     /// See `NodeReport.lastLogoutList`.
     let lastLogoutList = Atomic<UInt64>(0)
     let memoryWatch = NIOLockedValueBox(MemoryWatch())
-    /// The memory of each application that has a limit, by its number.
-    let applicationMemory = NIOLockedValueBox([Int](repeating: 0, count: ApplicationID.count))
     /// Answers HOLDFAST REPORT; `nil` until the node has started.
     let diagnosis = NIOLockedValueBox<Diagnosis?>(nil)
     /// The sum of all `ReplyReservation`s.
     let httpReplyBytes = Atomic(0)
-    let clientMemory = NIOLockedValueBox(ClientMemory())
     /// The highest result of any `TurnWatch`.
     let longestTurn = NIOLockedValueBox<UInt64>(0)
     let scripts: ScriptCache
@@ -109,7 +96,8 @@ final class NodeContext: Sendable {
             of: localNode.id,
             process: .random(in: 0 ... .max),
             reactorCount: reactorCount,
-            configuration.timing.timeouts
+            configuration.timing.timeouts,
+            MemoryGovernor(groupCount: configuration.groupCount, logFloor: configuration.snapshot.bytes)
         )
         if localNode.leadsLast { shared.fitness.withLockedValue { $0.bestStanding = .lastResort } }
         scripts = ScriptCache(configuration.scripts)
@@ -183,7 +171,7 @@ final class NodeContext: Sendable {
         notice.leads = board.leads(for: peer)
         notice.ports = members.configuredPorts(of: id)
         if board.isPlaced {
-            notice.applicationBytes = applicationMemory.withLockedValue { used in
+            notice.applicationBytes = shared.applicationBytes.withLockedValue { used in
                 used.lastIndex { $0 > 0 }.map { Array(used[...$0]) } ?? []
             }
         }
@@ -193,7 +181,7 @@ final class NodeContext: Sendable {
     /// Whether the sessions and values have reached `limits.max-memory`.
     var isMemoryFull: Bool {
         let limit = limits.memoryBytesMax
-        return limit > 0 && memoryUse.load(ordering: .relaxed) >= limit
+        return limit > 0 && shared.memory.withLockedValue(\.use.data) >= limit
     }
 
     /// Logs that a message was dropped because the peer's version cannot express it. Raft tolerates

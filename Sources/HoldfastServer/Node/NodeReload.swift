@@ -15,6 +15,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import NodeCore
 import NodeStorage
 import Requests
 import Secrets
@@ -155,6 +156,7 @@ extension Reactor {
     /// Applies new limits, to open connections too. Connections beyond a lower `clientsMax` stay.
     func apply(_ limits: ServerLimits) {
         self.limits = limits
+        core.limitMemory(to: limits.memoryBytesMax)
         view.use(limits.reader)
         view.expireSlack = limits.expireSlack
         for connection in connections.values {

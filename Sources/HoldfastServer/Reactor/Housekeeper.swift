@@ -65,14 +65,14 @@ final class Housekeeper {
             isSlowed: node.wasSlowed.exchange(false, ordering: .relaxed)
         )
         // A container can be resized.
-        if ticks % Limits.hostMemoryTicks == 0 { watch.machineBytes = HostLimits().bytes }
+        if ticks % Limits.hostMemoryTicks == 0 { watch.physicalBytes = HostLimits().bytes }
         if ticks % Limits.memoryCheckTicks == 1 {
             watch.check(
                 limit: reactor.limits.memoryBytesMax,
                 data: node.board.memoryBytes,
                 node.logger
             )
-            node.unusedBytes.store(allocator_unused_bytes(), ordering: .relaxed)
+            watch.unusedBytes = allocator_unused_bytes()
         }
         node.memoryWatch.withLockedValue { $0 = watch }
     }

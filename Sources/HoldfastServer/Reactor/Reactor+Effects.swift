@@ -5,6 +5,7 @@ import Keyspace
 import Logging
 import NodeBasics
 import NodeCore
+import NodeStorage
 import RaftCore
 import Replica
 import Requests
@@ -13,11 +14,9 @@ import StateMachine
 extension Reactor {
     func executeEffects(of group: LocalGroup) {
         if let reason = group.effects.stop { stop(reason, group) }
-        countMemory(of: group)
         if let batch = group.effects.persist {
             diskBatches.append(DiskBatch(reactor: self, group: group.id, batch: batch))
         }
-        for command in group.effects.longCommands { run(command, of: group) }
         for database in group.effects.endedImports {
             node.logger.warning(
                 "ended an import, because the memory has no room for its marks of written keys",

@@ -10,6 +10,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
 import NodeCore
+import NodeStorage
 import RaftCore
 import Requests
 import Routing

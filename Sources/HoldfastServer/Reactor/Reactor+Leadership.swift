@@ -63,7 +63,6 @@ extension Reactor {
         status.secondsAhead = Int(
             group.replica.time.duration(since: core.clock.target).count / 1_000
         )
-        status.logUse = group.replica.logUse
         status.events = group.replica.machine.eventCounts
         status.settledAt = raft.settledAt
         if group.id.rawValue > 0, group.replica.isOutside, node.board.isPlaced {

@@ -43,7 +43,7 @@ extension Reactor {
                 if update == .changed { other.peers.membersChanged() }
                 other.core.peer(notice.from)?.isLowOnSpace = notice.isLowOnSpace
                 other.core.peer(notice.from)?.isMemoryFull = notice.isMemoryFull
-                other.record(applicationBytes: notice.applicationBytes, of: notice.from)
+                other.core.record(applicationBytes: notice.applicationBytes, of: notice.from)
                 other.core.peer(notice.from)?.markAlive(at: other.ticks)
                 other.core.clock.receive(
                     time,

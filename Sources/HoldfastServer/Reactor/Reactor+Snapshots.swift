@@ -9,26 +9,8 @@ import NodeStorage
 import RaftCore
 import Replica
 import StateMachine
-import Synchronization
 
 extension Reactor {
-    /// Lets the group with the node's largest log take a snapshot, if one is needed and the group
-    /// is this reactor's.
-    func enforceLogBudget() {
-        let uses = node.board.snapshot().map(\.logUse)
-        let floor = node.configuration.snapshot.bytes
-        // With a limit on memory, the budget has its own bound.
-        let data = node.memoryUse.load(ordering: .relaxed)
-        let hasRoom =
-            node.space.spare / 4 > data
-            && (limits.memoryBytesMax > 0
-                || node.memoryWatch.withLockedValue(\.machineBytes) / 4 > data)
-        guard let largest = logBudget.largestOverBudget(uses, floor: floor, hasRoom: hasRoom) else {
-            return
-        }
-        core.groups[largest]?.replica.shrinkLog()
-    }
-
     /// Submits the group's pending work: a snapshot to write, and chunks to read or to store.
     func startSnapshotJobs(_ group: LocalGroup) {
         for snapshot in group.effects.snapshotsToWrite {
@@ -38,7 +20,7 @@ extension Reactor {
             node.snapshots.read(fetch, of: group.id, for: self)
         }
         for chunk in group.effects.chunks {
-            node.snapshots.store(chunk, of: group.id, replacing: group.countedBytes, for: self)
+            node.snapshots.store(chunk, of: group.id, replacing: group.counted.data, for: self)
         }
     }
 

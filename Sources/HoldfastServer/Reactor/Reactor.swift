@@ -52,14 +52,8 @@ final class Reactor: @unchecked Sendable {
     let startTime = WallClock.now()
     var scriptBrake = ScriptBrake()
     var messages = DeliveryQueue()
-    var logBudget = LogBudget()
     var defragmenter = Defragmenter()
-    var longReads = LongReads()
     let topicChanges = TopicChanges()
-    /// Whether the clients of all reactors hold more than half of their limit (`ClientMemory`).
-    var areClientsShortOfMemory = false
-    var largeRequests = LargeRequestGate()
-    var unaskedInput = UnaskedInput()
     var turnWatch = TurnWatch()
     var diskBatches: [DiskBatch] = []
     /// The membership changes that their groups have yet to answer.
@@ -99,6 +93,7 @@ final class Reactor: @unchecked Sendable {
             clock: SteadyClock(startingAt: WallClock.now(), MonotonicClock.now())
         )
         core.isBootstrapping = node.bootstrap != nil
+        core.limitMemory(to: limits.memoryBytesMax)
         core.host = self
     }
 
@@ -110,7 +105,7 @@ final class Reactor: @unchecked Sendable {
         for case let group? in core.groups {
             membershipChanged(group.replica.raft.membership, group)
             publish(group)
-            countMemory(of: group)
+            core.countMemory(of: group)
         }
         let tick = TimeAmount.milliseconds(Int64(node.configuration.timing.tick))
         // Capture `self` strongly: a weak reference would slow down each retain of the reactor.
@@ -139,16 +134,10 @@ final class Reactor: @unchecked Sendable {
         view.isPlaced = node.board.isPlaced
         for case let group? in core.groups { dropIfExcluded(group) }
         core.tick(space: node.space.level)
-        for case let group? in core.groups { tickQuotas(of: group) }
-        tickMemory()
-        checkClientMemory()
-        continueLongReads()
+        usePermissions()
         enforceMessageLimits()
         endTrials()
-        if ticks.isMultiple(of: Limits.publishTicks) {
-            publishGroups()
-            enforceLogBudget()
-        }
+        if ticks.isMultiple(of: Limits.publishTicks) { publishGroups() }
         sendSentinelClientsAway()
         let published = core.groups.prefix(isPlaced ? 1 : core.groups.count)
         if published.contains(where: { $0.map(core.isCutOff) == true }) {
@@ -158,7 +147,6 @@ final class Reactor: @unchecked Sendable {
     }
 
     func turn() {
-        unaskedInput = UnaskedInput()
         measureTurn()
         core.turn()
     }

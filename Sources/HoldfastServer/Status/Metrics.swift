@@ -7,7 +7,9 @@ import ClusterStatus
 import Fitness
 import HttpPort
 import NIOConcurrencyHelpers
+import NodeCore
 import RaftCore
+import Replica
 import StateMachine
 import Synchronization
 
@@ -106,7 +108,7 @@ struct Metrics {
         output.gauge(
             "holdfast_backlog_bytes",
             "Memory of logs, and of old values in snapshots.",
-            node.backlog.load(ordering: .relaxed)
+            node.shared.memory.withLockedValue(\.use.backlog)
         )
         output.counter(
             "holdfast_trimmed_records_total",

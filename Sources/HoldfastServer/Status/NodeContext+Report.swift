@@ -6,6 +6,7 @@ import ClusterStatus
 import Fitness
 import NIOConcurrencyHelpers
 import NodeBasics
+import NodeCore
 import NodeData
 import NodeStorage
 import RaftCore
@@ -94,9 +95,9 @@ extension NodeContext {
         report.memoryBytes = board.memoryBytes
         report.residentBytes = ProcessStatistics.residentBytes
         report.datasetBytes = board.snapshot().reduce(0) { $0 + $1.datasetBytes }
-        clientMemory.withLockedValue {
-            report.clients.memoryBytes = $0.bytes
-            report.clients.evicted = $0.evictedCount
+        shared.memory.withLockedValue {
+            report.clients.memoryBytes = $0.clients.bytes
+            report.clients.evicted = $0.clients.evictedCount
         }
         report.memoryBytesMax = limits.memoryBytesMax
         report.memoryWarnings = memoryWatch.withLockedValue(\.warnings)

@@ -6,6 +6,7 @@ import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
+import NodeCore
 import Requests
 import StateMachine
 
@@ -141,7 +142,7 @@ struct Subscriber {
         _ request: ClientRequest,
         _ read: @escaping @Sendable (Subscribers) -> RESPValue
     ) {
-        reactor.readLater(for: connection.dispatcher.target(of: request)) { [subscribers] in
+        reactor.core.readLater(for: connection.dispatcher.target(of: request), copying: 0) { [subscribers] in
             let all = subscribers.withLockedValue { $0 }
             return { read(all) }
         }

@@ -3,6 +3,7 @@
 import Glibc
 import Keyspace
 import NIOConcurrencyHelpers
+import NodeCore
 import StateMachine
 
 /// A channel or a pattern of one application.

@@ -33,7 +33,7 @@ extension Reactor {
         for other in reactors {
             other.loop.execute {
                 other.copyAccess()
-                for case let group? in other.core.groups { other.countQuotas(of: group) }
+                for case let group? in other.core.groups { other.core.countQuotas(of: group) }
                 for connection in other.connections.values {
                     Authentication(connection).usersChanged()
                 }

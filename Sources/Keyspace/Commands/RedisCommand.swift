@@ -130,6 +130,10 @@ extension Keyspace {
             && Forecast.price(of: call, in: self).steps > Steps.readInTurn
     }
 
+    package func replyBytes(of call: Call) -> Int {
+        min(Price.budget.reply, Forecast.price(of: call, in: self).reply)
+    }
+
     /// Runs any command. The limits of each command keep it within `Price.budget`.
     package mutating func apply(_ call: Call) -> RESPValue {
         records.steps &+= call.steps

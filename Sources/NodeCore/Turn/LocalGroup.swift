@@ -21,19 +21,16 @@ package final class LocalGroup {
     package var excludedAt: LogPosition?
     /// Whether the files of a dropped replica are being removed. The empty one gets no input yet.
     package var isDropping = false
-    /// The group's part in `NodeContext.memoryUse`.
-    package var countedBytes = 0
-    /// Its parts in `NodeContext.backlog` and `freeableBytes`.
-    package var countedBacklog = 0
-    package var countedFreeable = 0
-    /// Its parts in `NodeContext.applicationMemory`.
-    package var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)
+    /// The group's part in `MemoryGovernor.use`.
+    package internal(set) var counted = MemoryUse()
+    /// Its parts in `SharedState.applicationBytes`.
+    var countedByApplication = [Int](repeating: 0, count: ApplicationID.count)
     /// What its other members store of each application outside it, as of their last notices.
-    package var storedByMembers: [NodeID: [Int]] = [:]
+    var storedByMembers: [NodeID: [Int]] = [:]
     /// For how many ticks the replica has had no leader, or no disk space for its entries.
-    package var ticksWithoutUpdates = 0
+    var ticksWithoutUpdates = 0
     /// Whether the memory of another node that holds the group was full at the last tick.
-    package var hasFullVoter = false
+    var hasFullVoter = false
 
     /// This node's membership state, according to the group's log.
     ///

@@ -127,7 +127,7 @@ extension ReactorCore {
             send(result, to: request.target)
         case .redirect(let leader): route(request, .follows(leader))
         case .again: submit(request)
-        case .longRead(let time): host.readLater(request, in: group, now: time)
+        case .longRead(let time): readLater(request, in: group, now: time)
         case .backup: host.beginBackup(request.target, group)
         case .script(let answer, let token): scripts(of: group).receive(answer, token, for: request)
         case .failed(let answer): fail(request, with: answer, group)

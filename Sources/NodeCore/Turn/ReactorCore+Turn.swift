@@ -63,6 +63,7 @@ extension ReactorCore {
             turns.isScheduled = false
             guard !isStopped else { return nil }
             (turns.isRunning, turns.start) = (true, host.now)
+            memory.unaskedInput = UnaskedInput()
             clock.read(wall: host.timeOfDay, at: turns.start)
             checkForPause(at: turns.start)
             view.clients.beginTurn(of: host)
@@ -154,8 +155,9 @@ extension ReactorCore {
             // Of placed groups only the first is on every node.
             group.replica.publishesSince =
                 view.isPlaced && group.id.rawValue > 0 ? nil : publishesSince
-            host.limitMemory(of: group)
+            limitMemory(of: group)
             group.replica.endTurn(wallTime: time, monotonicTime: host.now, into: &group.effects)
+            countMemory(of: group)
             clock.catchUp(to: group.replica.inspect { $0.machine.time })
             executeEffects(of: group)
         } while processed < count && !host.isPast(start.advanced(by: Limits.groupTime))
@@ -171,6 +173,7 @@ extension ReactorCore {
         group.requests.endTurn(of: &group.replica, &group.effects)
         for message in group.effects.send { host.post(message, of: group.id) }
         host.executeEffects(of: group)
+        for command in group.effects.longCommands { run(command, of: group) }
         if group.effects.leadership?.leader != nil {
             foundLeader()
             for other in outgoing.indices where other != index {

@@ -11,11 +11,7 @@ package struct MemoryLimit: Equatable, Sendable {
     package var usedByOthers: Int
     /// Whether the memory of another voter is full, so that nothing may be added.
     package var isReachedElsewhere: Bool
-    package var logRoom = LogRoom.unlimited
-    /// How much the process may grow until it nearly fills the machine that this limit needs.
-    package var machineRoom = Int.max
-    /// The part of the node's backlog that snapshots can free now. The rest is reserved.
-    package var freeableBytes = 0
+    package var permissions = GroupPermissions()
 
     package init(bytes: Int, usedByOthers: Int = 0, isReachedElsewhere: Bool = false) {
         self.isReachedElsewhere = isReachedElsewhere

@@ -1,6 +1,6 @@
-// Holds back a committed entry whose long commands would outgrow the machine. Such a command copies
-// up to 128 MiB while the old values are still in use. Its leader cannot prevent that, because each
-// node has a backlog of its own (`LogBudget`).
+// Holds back a committed entry whose long commands would outgrow the host. Such a command copies up
+// to 128 MiB while the old values are still in use. Its leader cannot prevent that, because each
+// node has a backlog of its own.
 //
 // The entry waits before it begins, so that its group can take a snapshot too. Meanwhile its copies
 // count as backlog, so that other groups do not take the room that the snapshots free.
@@ -18,29 +18,27 @@ struct EntryRoom: Sendable {
     private var wait: (since: Int, lastFreeable: Int)?
 
     var hasWaited: Bool { wait != nil }
-    var backlog: Int { hasWaited ? bytes : 0 }
+    var wantedBytes: Int { hasWaited ? bytes : 0 }
+    /// `nil` if there was so much room that the entry needed no price.
+    var copiedBytes: Int? { bytes > 0 ? bytes : nil }
 
     /// Returns `false` if the entry must wait, or if its price needs another turn.
     /// - Parameter longSteps: See `Tuning.stepsPerCommandMax`.
     mutating func admits(
         _ commands: [Command],
         longSteps: Int,
-        limit: MemoryLimit,
+        permissions: GroupPermissions,
         at tick: Int,
         in machine: borrowing StateMachine
     ) -> Bool {
-        guard limit.machineRoom < Steps.copiedBytes(Price.budget.steps) else {
+        guard permissions.copiedBytes < Steps.copiedBytes(Price.budget.steps) else {
             quote = nil
             return true
         }
         guard price(commands, longSteps: longSteps, in: machine) else { return false }
-        if bytes == 0 || bytes <= limit.machineRoom { return true }
-        // Below a quarter of the spare memory, no snapshot may be due. With room in the budget,
-        // something else fills the machine.
-        let room = limit.logRoom
-        let canSnapshotsHelp = limit.freeableBytes > room.quarter && room.isOverrun
+        if bytes == 0 || bytes <= permissions.copiedBytes { return true }
         var wait = self.wait ?? (since: tick, lastFreeable: tick)
-        if canSnapshotsHelp { wait.lastFreeable = tick }
+        if permissions.isFreeing { wait.lastFreeable = tick }
         self.wait = wait
         return tick - wait.lastFreeable >= Limits.shrinkingTicks
             || tick - wait.since >= Limits.entryRoomTicks

@@ -5,12 +5,20 @@
 //     tombstones, known devices       half of that each, and what `Trim` must never remove
 //     the marks of an import          an eighth; then the import ends, and can bring no key back
 //
-// Each group keeps its part of that, and frees at most an eighth of a kind with one entry.
+// The driver divides that among the groups. Each frees at most an eighth of a kind with one entry.
 
 import Bytes
 import Keyspace
 import RaftCore
-import StateMachine
+package import StateMachine
+
+extension HistoryBytes {
+    /// What all groups together keep within a limit.
+    package init(keptIn limit: Int) {
+        self.init()
+        (marks, events, tombstones, devices) = (limit / 16, limit / 16, limit / 32, limit / 32)
+    }
+}
 
 struct MemoryRelief: Sendable {
     /// The last entry of the log when a command was queued. The next waits for its effect.
@@ -34,6 +42,7 @@ struct MemoryRelief: Sendable {
     /// Returns the next command for the limits that are short, if it has one yet.
     mutating func next(
         for short: [Allowance],
+        keeping parts: [ApplicationID?: HistoryBytes],
         groupCount: Int,
         tick: Int,
         now: MachineTime,
@@ -43,13 +52,13 @@ struct MemoryRelief: Sendable {
         let order = short.sorted { nextSearchTick(of: $0) < nextSearchTick(of: $1) }
         for allowance in order where search == nil {
             if machine.level.has(allowance.scope == nil ? .prices : .wholeShares) {
-                let kept = allowance.headroom / 2 / groupCount
+                let kept = parts[allowance.scope?.id] ?? HistoryBytes(keptIn: allowance.limit)
                 let history = machine.history(of: allowance.scope)
                 if let trim = Self.trim(history, of: allowance, keeping: kept, machine) {
                     return .trim(trim)
                 }
                 if machine.level.has(.trimmedRecords), tick >= nextSearchTick(of: allowance) {
-                    beginSearch(in: history, of: allowance, keeping: kept / 2, machine)
+                    beginSearch(in: history, of: allowance, keeping: kept, machine)
                 }
             }
             if search == nil, let end = Self.endOfLargeImport(in: allowance, machine) { return end }
@@ -82,14 +91,13 @@ struct MemoryRelief: Sendable {
     private static func trim(
         _ history: HistoryBytes,
         of allowance: Allowance,
-        keeping part: Int,
+        keeping kept: HistoryBytes,
         _ machine: borrowing StateMachine
     ) -> Trim? {
-        let kept = max(part, keptBytesMin)
-        // One group may have all keys. A flush leaves many marks, but frees more than they take.
-        let ownPart = allowance.own / (machine.keyspace.isFlushing ? 3 : 16)
-        let marks = surplus(of: history.marks, keeping: max(kept, ownPart))
-        let events = surplus(of: history.events, keeping: kept)
+        // A flush leaves many marks, but frees more than they take.
+        let flushed = machine.keyspace.isFlushing ? allowance.own / 3 : 0
+        let marks = surplus(of: history.marks, keeping: max(kept.marks, keptBytesMin, flushed))
+        let events = surplus(of: history.events, keeping: max(kept.events, keptBytesMin))
         guard marks + events > 0 else { return nil }
         var trim = Trim()
         trim.databases = (allowance.scope ?? .whole).databases
@@ -101,11 +109,11 @@ struct MemoryRelief: Sendable {
     private mutating func beginSearch(
         in history: HistoryBytes,
         of allowance: Allowance,
-        keeping kept: Int,
+        keeping kept: HistoryBytes,
         _ machine: borrowing StateMachine
     ) {
-        let tombstones = Self.surplus(of: history.tombstones, keeping: kept)
-        let devices = Self.surplus(of: history.devices, keeping: kept)
+        let tombstones = Self.surplus(of: history.tombstones, keeping: kept.tombstones)
+        let devices = Self.surplus(of: history.devices, keeping: kept.devices)
         guard tombstones + devices > 0 else { return }
         let kinds: [RecordKind] =
             (tombstones > 0 ? [.tombstone] : []) + (devices > 0 ? [.devices] : [])

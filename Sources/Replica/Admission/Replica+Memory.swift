@@ -12,15 +12,21 @@ extension Replica {
         set { admission.quotas = newValue }
     }
 
-    /// The memory of the state, and the group's part of the backlog (`LogBudget`). Both include the
-    /// writes that this node has proposed and not yet applied; `freeable` is the backlog without.
-    package var memoryUse: (data: Int, backlog: Int, freeable: Int) {
+    /// How much history this group may keep of the node's limit (`nil`), and of each share. Until
+    /// the driver has divided a limit, the group keeps as much as a whole node.
+    package var keptHistory: [ApplicationID?: HistoryBytes] {
+        get { admission.keptHistory }
+        set { admission.keptHistory = newValue }
+    }
+
+    package var memoryUse: MemoryUse {
         let reserved = memoryLimit == nil ? Reservation() : reserved
-        let freeable = snapshots.heldLogBytes(at: applied) + machine.keyspace.records.pinned.bytes
-        return (
-            (releasedBytes ?? machine.memoryBytes) + reserved.bytes,
-            freeable + reserved.backlog + (currentEntry?.room.backlog ?? 0), freeable
-        )
+        var use = MemoryUse()
+        use.data = (releasedBytes ?? machine.memoryBytes) + reserved.bytes
+        use.freeable = snapshots.heldLogBytes(at: applied) + machine.keyspace.records.pinned.bytes
+        use.wanted = currentEntry?.room.wantedBytes ?? 0
+        use.backlog = use.freeable + reserved.backlog + use.wanted
+        return use
     }
 
     /// Whether writes wait for a snapshot.
@@ -42,14 +48,13 @@ extension Replica {
     /// The leader sends the entries again, and meanwhile commits with the other nodes.
     func hasNoRoom(for message: Message) -> Bool {
         // A joining node can take no snapshot before the entry that adds it.
-        guard memoryLimit?.logRoom.isOverrun == true,
+        guard let appends = memoryLimit?.permissions.appends, appends != .always,
             case .appendRequest(let append) = message.body,
             !raft.membership(at: raft.commit).members.isEmpty
         else { return false }
-        // If the others cannot commit without this node, it continues while its machine has memory.
-        // It finds that out by pausing for two ticks in twenty.
+        // This node finds out whether the others need it by pausing for two ticks in twenty.
         let isDispensable = append.commit > raft.log.last.index || ticks % 20 < 2
-        return (isDispensable || memoryLimit?.machineRoom ?? 0 < 0)
+        return (isDispensable || appends == .never)
             && append.entries.contains { $0.payloadBytes > 0 }
     }
 
@@ -71,7 +76,7 @@ extension Replica {
         admission.situation = WriteAdmission.Situation(
             space: space,
             node: node,
-            logRoom: memoryLimit?.logRoom ?? .unlimited,
+            permissions: memoryLimit?.permissions ?? GroupPermissions(),
             isFollowerBehind: isCommitBacklogged && memoryLimit != nil,
             reserved: reserved,
             tick: ticks,
@@ -116,6 +121,7 @@ extension Replica {
         guard
             let command = relief.next(
                 for: short,
+                keeping: admission.keptHistory,
                 groupCount: tuning.groupCount,
                 tick: ticks,
                 now: time,

@@ -27,7 +27,7 @@ struct WaitingWrites: Sendable {
     private var examined = 0
     /// For the hashes of keys and clients, the number of the last such write that has them.
     private var lastUses: [UInt32: Int] = [:]
-    /// The size of that after its last cleaning.
+    /// The size of `lastUses` when departed writes were last removed from it.
     private var liveUses = 0
     private var passed = (tick: 0, bytes: 0)
 

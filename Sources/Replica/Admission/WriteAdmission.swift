@@ -48,7 +48,7 @@ struct WriteAdmission: Sendable {
     struct Situation: Sendable {
         var space = SpaceLevel.ample
         var node: Allowance?
-        var logRoom = LogRoom.unlimited
+        var permissions = GroupPermissions()
         /// A leader sees that a needed follower has no room only by the commits that it delays.
         var isFollowerBehind = false
         var reserved = Reservation()
@@ -62,6 +62,7 @@ struct WriteAdmission: Sendable {
 
     var situation = Situation()
     var quotas: [Quota] = []
+    var keptHistory: [ApplicationID?: HistoryBytes] = [:]
     /// Whether `MemoryRelief` should look at the shares before the next tick.
     var hasMetShortShare = false
     /// The `pricingWeight` of the quotes of this turn.
@@ -95,7 +96,7 @@ struct WriteAdmission: Sendable {
         if !write.isAhead, write.tick < situation.tick {
             lastAccepted = (write.token.client, situation.tick)
         }
-        situation.logRoom.bytes -= own.backlog
+        situation.permissions.logBytes -= own.backlog
         return .accept(own)
     }
 
@@ -108,8 +109,8 @@ struct WriteAdmission: Sendable {
     }
 
     private func logRule(_ write: WaitingWrite) -> Verdict? {
-        let room = situation.logRoom
-        let isFull = write.isAhead ? room.stopsSmallWrites : room.isUsedUp
+        let permissions = situation.permissions
+        let isFull = write.isAhead ? !permissions.allowsSmallWrites : permissions.logBytes <= 0
         guard isFull || situation.isFollowerBehind, longQuote == nil else { return nil }
         let start =
             lastAccepted.client == write.token.client
@@ -208,8 +209,8 @@ struct WriteAdmission: Sendable {
         max(0, node.room - situation.reserved.bytes) / 64
     }
 
-    /// A quote means little behind unapplied writes. In the last MiB it must do, or each ordinary
-    /// write would wait for a commit.
+    /// A quote means little behind unapplied writes. With less than a MiB of room it is used
+    /// anyway, or each ordinary write would wait for a commit.
     private func needsWorstPrice(_ node: Allowance) -> Bool {
         situation.reserved.writes > 0 && !(node.isNearlyFull && node.room <= Limits.overdraftBytes)
     }

@@ -66,7 +66,7 @@ package final class Dispatcher {
     let node: NodeView
     let host: any RequestHost
     /// `nil` before `open` and after `close`.
-    private(set) var client: (any DispatchClient)?
+    package private(set) var client: (any DispatchClient)?
     var presence = Presence()
     /// The sequence number after the last write that was late.
     var lateUntil: UInt64 = 0

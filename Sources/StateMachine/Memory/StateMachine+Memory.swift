@@ -10,6 +10,8 @@ package struct HistoryBytes: Equatable, Sendable {
     package var devices = 0
     package var events = 0
     package var marks = 0
+
+    package init() {}
 }
 
 extension StateMachine {

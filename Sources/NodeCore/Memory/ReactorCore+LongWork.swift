@@ -4,32 +4,26 @@
 // A reactor runs one long read at a time. A read takes its copy only when it starts: all entries
 // applied since it was allowed are committed, so the state can only be newer.
 //
-// Each long read or command can copy about 100 MiB. If the machine has no room for two of them, a
-// node runs one at a time. If it has no room for one, reads first wait for some.
+// `MemoryGovernor` decides whether such work may run beside other, and whether a read first waits.
 
-import Bytes
-import ClusterConfig
 import Commands
-import HoldfastWire
+package import HoldfastWire
 import Keyspace
 import NIOConcurrencyHelpers
 import NIOCore
-import NodeCore
 import RaftCore
 import Replica
-import Requests
+package import Requests
 import StateMachine
-import Synchronization
 
 /// The long reads that wait for their turn.
 struct LongReads {
-    typealias Work = @Sendable () -> RESPValue
-
     fileprivate struct Read {
         let target: ReplyTarget
         let tick: Int
+        let copiedBytes: Int?
         /// Returns the work; `nil` if the read was passed on instead.
-        let start: () -> Work?
+        let start: () -> ReactorCore.LongRead?
     }
 
     fileprivate var waiting = CircularBuffer<Read>()
@@ -37,11 +31,14 @@ struct LongReads {
     fileprivate var lastEndTick = 0
 }
 
-extension Reactor {
+extension ReactorCore {
+    package typealias LongRead = @Sendable () -> RESPValue
+
     /// Queues a read that its group has allowed.
     func readLater(_ request: GroupRequest, in group: LocalGroup, now: MachineTime) {
         let allowedAt = group.replica.applied
-        readLater(for: request.target) { [unowned self] in
+        let bytes = memory.limit == 0 ? 0 : group.replica.inspect { request.action.copiedBytes(in: $0.machine) }
+        readLater(for: request.target, copying: bytes) { [unowned self] in
             // The replica may have been dropped meanwhile, or may be loading a snapshot.
             guard group.replica.applied >= allowedAt, group.replica.hasState else {
                 submit(request)
@@ -55,34 +52,35 @@ extension Reactor {
         }
     }
 
-    func readLater(for target: ReplyTarget, _ start: @escaping () -> LongReads.Work?) {
-        guard longReads.waiting.count < Limits.longReadsMax else { return refuseLongRead(target) }
-        longReads.waiting.append(LongReads.Read(target: target, tick: ticks, start: start))
+    /// `bytes` is the most memory that the read copies; `nil` if that is not known.
+    package func readLater(for target: ReplyTarget, copying bytes: Int?, _ start: @escaping () -> LongRead?) {
+        guard memory.longReads.waiting.count < Limits.longReadsMax else { return refuseLongRead(target) }
+        memory.longReads.waiting.append(LongReads.Read(target: target, tick: ticks, copiedBytes: bytes, start: start))
         continueLongReads()
     }
 
     /// Starts the next long read, if it may run. Also called each tick.
     func continueLongReads() {
-        let timing = node.configuration.timing
-        while let read = longReads.waiting.first,
-            ticks - read.tick > timing.parkingTicks + timing.commitTicks
+        while let read = memory.longReads.waiting.first,
+            ticks - read.tick > timeouts.parking + timeouts.commit
         {
-            refuseLongRead(longReads.waiting.removeFirst().target)
+            refuseLongRead(memory.longReads.waiting.removeFirst().target)
         }
         // Give the clients time to take the replies that are waiting.
-        guard !areClientsShortOfMemory || ticks - longReads.lastEndTick >= Limits.longReadPauseTicks
+        guard !memory.permissions.slowsClients || ticks - memory.longReads.lastEndTick >= Limits.longReadPauseTicks
         else { return }
-        while !longReads.isRunning, !core.isStopped, let read = longReads.waiting.first {
-            let isDue = ticks - read.tick >= min(Limits.longReadRoomTicks, timing.parkingTicks)
-            guard isDue || machineRoom >= Price.budget.reply else { return }
-            longReads.waiting.removeFirst()
+        while !memory.longReads.isRunning, !isStopped, let read = memory.longReads.waiting.first {
+            let isDue = ticks - read.tick >= min(Limits.longReadRoomTicks, timeouts.parking)
+            let fits = shared.memory.withLockedValue { $0.allowsLongRead(copying: read.copiedBytes) }
+            guard isDue || fits else { return }
+            memory.longReads.waiting.removeFirst()
             let isGone = read.target.reactor == index && view.clients[read.target.connection] == nil
             guard !isGone, let work = read.start() else { continue }
-            longReads.isRunning = true
-            runLong(work) { [self] reply in
-                longReads.isRunning = false
-                longReads.lastEndTick = ticks
-                core.send(reply, to: read.target)
+            memory.longReads.isRunning = true
+            runLong(work, copying: read.copiedBytes) { [self] reply in
+                memory.longReads.isRunning = false
+                memory.longReads.lastEndTick = ticks
+                send(reply, to: read.target)
                 continueLongReads()
             }
         }
@@ -90,13 +88,13 @@ extension Reactor {
 
     private func runLong<Value: Sendable>(
         _ work: @escaping @Sendable () -> Value,
+        copying bytes: Int?,
         then finish: @escaping (Value) -> Void
     ) {
-        let isShort = machineRoom < 2 * Price.budget.reply
-        node.longWorkCount.add(1, ordering: .relaxed)
-        Background.run(on: loop, serially: isShort, work) { [self] in
-            measureProcess()
-            node.longWorkCount.subtract(1, ordering: .relaxed)
+        let permit = shared.memory.withLockedValue { $0.beginLongWork(copying: bytes) }
+        host.runInBackground(work, serially: permit.isSerial) { [self] in
+            readProcess()
+            shared.memory.withLockedValue { $0.end(permit) }
             finish($0)
         }
     }
@@ -106,21 +104,21 @@ extension Reactor {
             "OVERLOADED too many large reads wait",
             advice: ". Try later; read large keys in pages, with HSCAN or SSCAN"
         )
-        core.send(RESPValue(error), to: target)
+        send(RESPValue(error), to: target)
     }
 
     func run(_ command: LongCommand, of group: LocalGroup) {
         // In a box, so that no closure keeps the old state alive, and frees it in the loop.
         let box = NIOLockedValueBox<LongCommand?>(command)
-        runLong({ box.withLockedValue { $0?.run() } }) { [self] _ in
+        runLong({ box.withLockedValue { $0?.run() } }, copying: command.copiedBytes) { [self] _ in
             box.withLockedValue { command in
                 if var finished = command.take() {
                     group.replica.finished(&finished)
                     command = finished
                 }
-                Background.release(&command, leaving: nil)
+                host.releaseInBackground(&command)
             }
-            core.markDirty(group)
+            markDirty(group)
         }
     }
 }

@@ -1,0 +1,193 @@
+// Decides what fits into a node's memory. It is the only owner of that question.
+//
+// The process must stay below nine tenths of its host. `room` is how much it may still grow, from
+// one reading of the process and what was counted since. Data comes first, then the backlog
+// (`LogBudget`), then long work, and last the clients:
+//
+//     permission                 is given
+//     large writes               while the backlog is within its budget, which shrinks with `room`
+//     snapshots with pauses      while a quarter of that budget is free
+//     a follower's appends       until a quarter beyond it; if the majority needs them, while the
+//                                process is within its margin
+//     small writes               until a quarter beyond the budget, however little `room` there is
+//     a long command or read     if its copies fit the `room` that other long work leaves
+//     long work side by side     if the largest long work would still fit
+//     clients' buffers           up to their limit, within the `room` that long work leaves
+//
+// It must never stop work that nothing else will make room for: every user keeps a minimum.
+
+import Keyspace
+package import Replica
+
+/// What the host measures.
+package struct ProcessReading: Sendable {
+    package var residentBytes = 0
+    /// The part of that which the allocator keeps between the allocations.
+    package var unusedBytes = 0
+    /// The memory of the machine, or the least limit of the process's control groups.
+    package var hostBytes = Int.max
+    /// What the unfinished snapshots have yet to write.
+    package var unwrittenBytes = 0
+    package var spareDiskBytes = Int.max
+
+    package init() {}
+}
+
+package struct Permissions: Equatable, Sendable {
+    package internal(set) var groups = GroupPermissions()
+    package internal(set) var hurriesSnapshots = false
+    /// How many bytes of records may move out of sparse pages.
+    package internal(set) var movedBytes = 0
+    /// What all clients may hold together.
+    package internal(set) var clientBytes = 0
+    /// Whether clients that hold much must wait.
+    package internal(set) var slowsClients = false
+}
+
+package struct MemoryGovernor: Sendable {
+    /// Work that copies much on another thread.
+    struct LongWork: Equatable, Sendable {
+        let bytes: Int
+        let isSerial: Bool
+    }
+
+    /// `limits.max-memory`; 0 for none.
+    package var limit = 0
+    /// The sums over all groups.
+    package private(set) var use = MemoryUse()
+    package var clients = ClientMemory()
+    package private(set) var reading = ProcessReading()
+    private var countedAtReading = 0
+    private var budget: LogBudget?
+    private var longWork: [LongWork] = []
+    /// By group number.
+    private var logs: [LogUse]
+    /// The logs together may have this size before their cost decides on a snapshot.
+    private let logFloor: Int
+    /// The unit of all sizes below. The simulator takes a smaller one, and so needs little data.
+    private let mebibyte: Int
+
+    package init(groupCount: Int, logFloor: Int, mebibyte: Int = 1 << 20) {
+        logs = Array(repeating: LogUse(), count: groupCount)
+        (self.logFloor, self.mebibyte) = (logFloor, mebibyte)
+    }
+
+    // MARK: Sizes
+
+    /// The host that the manual asks for.
+    package static func hostBytes(forLimit limit: Int, mebibyte: Int = 1 << 20) -> Int {
+        max(2 * limit, 512 * mebibyte)
+    }
+
+    /// A larger host changes nothing, because the manual promises twice the limit.
+    private func hostBytes(for data: Int) -> Int {
+        min(reading.hostBytes, Self.hostBytes(forLimit: max(limit, data), mebibyte: mebibyte))
+    }
+
+    /// For the program, its connections and its queues.
+    private var overhead: Int { 128 * mebibyte }
+    /// For what arrives between two readings, and what is freed but has not left the process yet.
+    private var margin: Int { 44 * mebibyte }
+    /// For the entries that other leaders have sent, and this node has not applied yet.
+    private var entriesInFlight: Int { 16 * mebibyte }
+    private var largestRead: Int { Price.budget.reply / (1 << 20) * mebibyte }
+    /// The largest reply always fits, unless `room` is short.
+    private var clientBytesMax: Int { limit == 0 ? 1_024 * mebibyte : max(128 * mebibyte, limit / 4) }
+    private var clientBytesKept: Int { clientBytesMax / 4 }
+
+    /// The unused memory beyond what the end of each log leaves between the records.
+    private var fragments: Int { max(0, reading.unusedBytes - max(24 * mebibyte, use.data / 8)) }
+    private var counted: Int { use.data + use.freeable + clients.bytes }
+
+    private var room: Int {
+        let resident = reading.residentBytes + max(0, counted - countedAtReading)
+        return hostBytes(for: use.data) / 10 * 9 - margin - resident
+    }
+
+    /// A client that does not read must not stop the writes of the others: it gives way instead.
+    private var roomForBacklog: Int { room + max(0, clients.bytes - clientBytesKept) }
+
+    /// The budget of a backlog that has all the `room` it needs. The allocator rounds a size up by
+    /// at most a quarter. On too small a host, snapshots must still have something to free.
+    private var wholeBudget: Int {
+        let data = min(limit, use.data + fragments)
+        return max((hostBytes(for: 0) - overhead) / 5 * 4 - data, 32 * mebibyte, data / 16)
+    }
+
+    /// What long work may yet copy.
+    private var promised: Int {
+        longWork.reduce(0) { $0 + ($1.isSerial ? 0 : $1.bytes) }
+            + longWork.reduce(0) { max($0, $1.isSerial ? $1.bytes : 0) }
+    }
+
+    // MARK: Inputs
+
+    /// Called each tick, and after long work.
+    package mutating func read(_ new: ProcessReading) {
+        (reading, countedAtReading) = (new, counted)
+        guard limit > 0 else { return budget = nil }
+        let bytes = min(wholeBudget, max(wholeBudget / 2, use.freeable + roomForBacklog))
+        if budget == nil { budget = LogBudget() }
+        budget?.update(bytes: bytes, backlog: use.backlog, unwritten: new.unwrittenBytes)
+    }
+
+    /// Replaces a group's part of `use`.
+    package mutating func count(_ new: MemoryUse, insteadOf old: MemoryUse) {
+        use.data += new.data - old.data
+        use.backlog += new.backlog - old.backlog
+        use.freeable += new.freeable - old.freeable
+        use.wanted += new.wanted - old.wanted
+    }
+
+    mutating func record(_ log: LogUse, ofGroup number: Int) { logs[number] = log }
+
+    /// `bytes` is what the work may copy; `nil` if that is not known.
+    mutating func beginLongWork(copying bytes: Int?) -> LongWork {
+        let bytes = bytes ?? largestRead
+        let isSerial = permissions.groups.copiedBytes < bytes + largestRead
+        longWork.append(LongWork(bytes: bytes, isSerial: isSerial))
+        return longWork[longWork.count - 1]
+    }
+
+    mutating func end(_ work: LongWork) {
+        if let index = longWork.firstIndex(of: work) { longWork.remove(at: index) }
+    }
+
+    // MARK: Decisions
+
+    package var permissions: Permissions {
+        var result = Permissions()
+        result.clientBytes = clientBytesMax
+        result.slowsClients = clients.bytes > clientBytesMax / 2
+        result.movedBytes = fragments > 0 ? .max : 0
+        guard limit > 0, let budget else { return result }
+        let (logBytes, quarter) = (budget.room(backlog: use.backlog), budget.bytes / 4)
+        let (isOverrun, isFreeable) = (logBytes < -quarter, use.freeable > quarter)
+        let isBeyondMargin = roomForBacklog < -entriesInFlight && (isOverrun || isFreeable)
+        result.groups.logBytes = logBytes
+        result.hurriesSnapshots = logBytes < quarter
+        result.groups.appends = isBeyondMargin ? .never : isOverrun ? .ifNeeded : .always
+        result.groups.allowsSmallWrites =
+            logBytes + wholeBudget - budget.bytes >= -wholeBudget / 4 - entriesInFlight
+        result.groups.copiedBytes = room - promised
+        // With room in the budget, something else fills the process.
+        result.groups.isFreeing = isFreeable && logBytes < 0
+        let clientRoom = clients.bytes + room - promised - use.wanted
+        result.clientBytes = min(clientBytesMax, max(clientBytesKept, clientRoom))
+        // A snapshot may pin the old copies.
+        result.movedBytes = min(result.movedBytes, max(0, logBytes / 2))
+        return result
+    }
+
+    func allowsLongRead(copying bytes: Int?) -> Bool {
+        permissions.groups.copiedBytes >= bytes ?? largestRead
+    }
+
+    /// The number of the group that should take a snapshot.
+    var groupToShrink: Int? {
+        // With a limit on memory, the budget has its own bound.
+        let hasRoom =
+            reading.spareDiskBytes / 4 > use.data && (limit > 0 || reading.hostBytes / 4 > use.data)
+        return (budget ?? LogBudget()).largestOverBudget(logs, floor: logFloor, hasRoom: hasRoom)
+    }
+}
