@@ -119,16 +119,18 @@ package indirect enum Action: Sendable {
 }
 
 extension Action {
-    /// Whether this is a read that may take too long for an event loop.
-    package func isLong(in machine: StateMachine) -> Bool {
+    /// Returns about the `Steps` of a read. Above `Steps.readInTurn` it leaves the event loop.
+    package func steps(in machine: StateMachine) -> Int {
         switch self {
-        case .readKeys(let call): machine.keyspace.isLong(reading: call)
+        case .readKeys(let call): machine.keyspace.charge(reading: call)
         case .readTransaction(let transaction):
-            machine.keyspace.exceeds(Steps.readInTurn, transaction)
-        case .read(_, .events): machine.eventBytes > 16 * Limits.eventChunkBytes
+            machine.keyspace.charge(for: transaction, limit: Steps.readInTurn)
+        case .read(_, .events):
+            Steps.readInTurn * machine.eventBytes / (16 * Limits.eventChunkBytes)
         case .read(_, .sessions(let subject, let application)):
-            machine.sessionCount(of: subject[...], in: application) > RequestBounds.listedInTurnMax
-        default: false
+            Steps.readInTurn * machine.sessionCount(of: subject[...], in: application)
+                / RequestBounds.listedInTurnMax
+        default: 0
         }
     }
 

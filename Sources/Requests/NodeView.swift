@@ -30,6 +30,8 @@ package final class NodeView {
 
     /// Ticks since the start.
     package var ticks = 0
+    /// The work of this reactor's event loop since the start, in `Steps`.
+    package var steps = 0
     /// That of the default application.
     package private(set) var reader: RequestReader
     /// Those of the others, by number, as far as they were needed.

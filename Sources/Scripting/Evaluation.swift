@@ -14,6 +14,8 @@ package struct Evaluation: Sendable {
     package private(set) var reply: RESPValue
     /// Whether the run has met a limit or was refused, so that `reply` is the server's own error.
     package private(set) var isStopped = false
+    /// The `Steps` of its commands.
+    package private(set) var steps = 0
     /// The reply in RESP3, if the log needs it.
     private var loggedReply: ArraySlice<UInt8> = []
 
@@ -41,6 +43,7 @@ package struct Evaluation: Sendable {
             (reply, isStopped) = (RESPValue(error), true)
             loggedReply = Self.encoded(reply)
         }
+        steps = run.sandbox.meter.spent.steps
     }
 
     /// Creates the result of a program that may not run.

@@ -98,9 +98,9 @@ struct LookupTests {
             throw ErrorReply.syntax
         }
         for _ in 0..<256 { _ = try create("alice") }
-        #expect(!list.action.isLong(in: machine))
+        #expect(list.action.steps(in: machine) <= Steps.readInTurn)
         _ = try create("alice")
-        #expect(list.action.isLong(in: machine))
+        #expect(list.action.steps(in: machine) > Steps.readInTurn)
     }
 
     @Test("a session that is not simply valid needs a step")

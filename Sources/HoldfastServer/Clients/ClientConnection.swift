@@ -11,6 +11,7 @@
 import ClusterConfig
 import Commands
 import HoldfastWire
+import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -238,6 +239,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
 
     /// Returns `false` if the request has to wait.
     private func admit(_ frame: RequestFrame, readAt tick: Int, now: Instant) -> Bool {
+        reactor.view.steps &+= Steps.request(arguments: frame.count, bytes: frame.byteCount)
         let admission = state.admit(frame, readAt: tick, now: now) {
             NodeCommands(self, $1).start($0) ?? .null
         }

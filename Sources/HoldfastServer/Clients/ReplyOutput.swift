@@ -3,6 +3,7 @@
 
 import Commands
 import HoldfastWire
+import Keyspace
 import NIOCore
 import Requests
 
@@ -117,6 +118,7 @@ final class ReplyOutput {
 
     private func send(_ bytes: ByteBuffer, to connection: ClientConnection) {
         unwatchedBytes += bytes.readableBytes
+        node.steps &+= bytes.readableBytes * Steps.requestByte
         // A client that has not logged in sends its next request only when its replies are gone.
         guard client.isBeforeLogin || hasBacklog || unwatchedBytes >= Limits.uncountedBytes
         else { return connection.socket.writeAndFlush(NIOAny(bytes), promise: nil) }

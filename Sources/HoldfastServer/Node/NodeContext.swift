@@ -59,7 +59,7 @@ final class NodeContext: Sendable {
     /// The sum of all `ReplyReservation`s.
     let httpReplyBytes = Atomic(0)
     /// The highest result of any `TurnWatch`.
-    let longestTurn = NIOLockedValueBox<UInt64>(0)
+    let longestTurn = NIOLockedValueBox((microseconds: UInt64(0), steps: 0))
     let scripts: ScriptCache
     let subscribers = NIOLockedValueBox(Subscribers())
     /// Whether database 0 is together; `nil` until that is known. Reactors use their own copies.

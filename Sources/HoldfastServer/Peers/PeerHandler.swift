@@ -19,6 +19,7 @@
 import Bytes
 import ClusterConfig
 import Fitness
+import Keyspace
 import LogStore
 import Logging
 import NIOConcurrencyHelpers
@@ -29,6 +30,7 @@ import NodeStorage
 import PeerWire
 import RaftCore
 import Replica
+import Requests
 import Transport
 
 final class PeerHandler: ChannelInboundHandler {
@@ -81,6 +83,7 @@ final class PeerHandler: ChannelInboundHandler {
         // Drop the input: a refused connection stays open if this node has opened it.
         if case .refused = state { return }
         var bytes = unwrapInboundIn(data)
+        reactor.view.steps &+= bytes.readableBytes * Steps.requestByte
         if buffer.readableBytes == 0 {
             buffer = bytes
         } else {

@@ -13,6 +13,7 @@ import Bytes
 import ClusterConfig
 import Fitness
 import Glibc
+import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -163,6 +164,7 @@ final class PeerLink: TurnTaker {
             path?.peer == id && buffer.readableBytes == 0
             && reactor.ticks - openedAt > Self.refusalTicks
         let asking = canReturn ? path?.channelForHeartbeats(&encoder) : nil
+        reactor.view.steps &+= buffer.readableBytes * Steps.requestByte
         let socket = (asking ?? channel).pipeline.syncOperations
         // Merge the buffers if that copies little: with TLS each write becomes a record, which
         // costs more than copying a few kilobytes.

@@ -151,10 +151,10 @@ final class Reactor: @unchecked Sendable {
         core.turn()
     }
 
-    /// Marks the boundary between two turns, for `longest_turn_cpu_usec`.
+    /// Marks the boundary between two turns, for `NodeContext.longestTurn`.
     private func measureTurn() {
-        guard let used = turnWatch.measure(at: MonotonicClock.now()) else { return }
-        node.longestTurn.withLockedValue { $0 = max($0, used) }
+        guard let used = turnWatch.measure(at: now, steps: view.steps) else { return }
+        node.longestTurn.withLockedValue { $0 = (max($0.microseconds, used.microseconds), max($0.steps, used.steps)) }
     }
 
     /// Sends the messages of short turns, unless they can share a write with those of a whole one.

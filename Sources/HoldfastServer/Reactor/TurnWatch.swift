@@ -1,5 +1,5 @@
-// Measures the longest time for which a reactor has kept its processor from the start of one turn
-// to that of the next. Processor time does not depend on what else the machine runs.
+// Measures the most that a reactor has worked from the start of one turn to that of the next: as
+// processor time, and as counted `Steps`, which no other load on the host can raise.
 
 import Glibc
 import RaftCore
@@ -7,20 +7,21 @@ import RaftCore
 struct TurnWatch {
     private var lastReading = Instant.zero
     private var usedMicroseconds: UInt64?
+    private var usedSteps = 0
 
     /// Reading the processor time takes a system call, so short turns are measured together.
     private static let intervalMicroseconds: UInt64 = 2_000
 
-    /// Returns the microseconds that this thread has used since the last result, if one is due.
-    mutating func measure(at now: Instant) -> UInt64? {
+    /// Returns the work since the last result, if one is due. `steps` is the count since the start.
+    mutating func measure(at now: Instant, steps: Int) -> (microseconds: UInt64, steps: Int)? {
         guard now.microseconds(since: lastReading) >= Self.intervalMicroseconds else { return nil }
         var time = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
         let used = UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1_000
         defer {
             lastReading = now
-            usedMicroseconds = used
+            (usedMicroseconds, usedSteps) = (used, steps)
         }
-        return usedMicroseconds.map { used - min(used, $0) }
+        return usedMicroseconds.map { (used - min(used, $0), steps &- usedSteps) }
     }
 }

@@ -146,6 +146,7 @@ final class ScriptRunner: GroupScripts {
         ) {
             run.envelope != nil && (run.mustBeLogged || !$0.calls.isEmpty)
         }
+        reactor.view.steps &+= evaluation.steps
         reactor.scriptBrake.record(key, isStopped: evaluation.isStopped, at: MonotonicClock.now())
         return evaluation
     }

@@ -123,11 +123,11 @@ extension Keyspace {
         do { return try read(self, call, now) } catch { return RESPValue(error) }
     }
 
-    /// Whether a read may take too long for an event loop.
-    package func isLong(reading call: Call) -> Bool {
-        guard call.command.tariff.hasSteps else { return call.steps > Steps.readInTurn }
-        return Forecast.worstPrice(of: call).steps > Steps.readInTurn
-            && Forecast.price(of: call, in: self).steps > Steps.readInTurn
+    /// Returns about the steps of a read. Looks at its keys only if it may be too long for a turn.
+    package func charge(reading call: Call) -> Int {
+        guard call.command.tariff.hasSteps, Forecast.worstPrice(of: call).steps > Steps.readInTurn
+        else { return call.steps }
+        return Forecast.price(of: call, in: self).steps
     }
 
     package func replyBytes(of call: Call) -> Int {

@@ -15,7 +15,7 @@ package struct Sandbox {
     private var guarded: Set<DatabaseKey> = []
     private var copied: Set<DatabaseKey> = []
     private var copiedBytes = 0
-    private var meter = Meter(limit: Sandbox.budget)
+    package private(set) var meter = Meter(limit: Sandbox.budget)
 
     /// A script runs in the event loop, and no clock can stop one of its commands. The steps are
     /// well above what fits its processor time, so that only the clock ends a loop of small ones.

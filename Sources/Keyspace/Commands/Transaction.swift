@@ -139,11 +139,6 @@ extension Keyspace {
         return .array(transaction.calls.map { read($0, now: now, &meter) })
     }
 
-    /// Whether a transaction may take more than so many steps.
-    package func exceeds(_ steps: Int, _ transaction: Transaction) -> Bool {
-        charge(for: transaction, limit: steps) > steps
-    }
-
     /// See `StateMachine.charge`. A transaction with very many arguments exceeds the limit without
     /// a look at its keys, which would take long too.
     package func charge(for transaction: Transaction, limit: Int) -> Int {

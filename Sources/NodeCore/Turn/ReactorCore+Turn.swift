@@ -158,6 +158,7 @@ extension ReactorCore {
             limitMemory(of: group)
             group.replica.endTurn(wallTime: time, monotonicTime: host.now, into: &group.effects)
             countMemory(of: group)
+            view.steps &+= group.replica.inspect { $0.turnSteps }
             clock.catchUp(to: group.replica.inspect { $0.machine.time })
             executeEffects(of: group)
         } while processed < count && !host.isPast(start.advanced(by: Limits.groupTime))

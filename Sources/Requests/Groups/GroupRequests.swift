@@ -303,7 +303,7 @@ package final class GroupRequests {
                 return (.result(.value(read(replica.machine, members))), lease)
             }
             var verdict = Verdict.backup
-            replica.withMachine { verdict = Self.read(request.action, in: $0, now: now) }
+            replica.withMachine { verdict = read(request.action, in: $0, now: now) }
             return (verdict, lease)
         case .applied(let outcome):
             guard case .write(_, let reply) = request.action else { break }
@@ -331,18 +331,20 @@ package final class GroupRequests {
         return .result(.value(reply))
     }
 
-    private static func read(_ action: Action, in machine: StateMachine, now: MachineTime)
+    private func read(_ action: Action, in machine: StateMachine, now: MachineTime)
         -> Verdict
     {
+        let steps = action.steps(in: machine)
+        guard steps <= Steps.readInTurn else { return .longRead(now) }
+        node.steps &+= steps
         switch action {
-        case _ where action.isLong(in: machine): return .longRead(now)
         case .backup: return .backup
         case .read(let read, _): return .result(.value(read(machine)))
         case .readSessions(let read): return .result(.value(read(machine, now)))
         case .validate(let proof, let reply):
             let validation = machine.validate(proof, now: now)
             guard validation.followUp == .answer else { return .again }
-            return verdict(on: validation, of: proof, reply(validation, now))
+            return Self.verdict(on: validation, of: proof, reply(validation, now))
         default: return .result(.value(action.read(machine.keyspace, now: now)))
         }
     }

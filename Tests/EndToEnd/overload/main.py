@@ -94,7 +94,7 @@ def try_each(nodes: Nodes, lines: list[Line]) -> None:
             if is_write:
                 restore(line)
                 nodes.check(f"undoing {line}")
-        print(f"{number + 1}/{len(lines)} turn {nodes.longest_turn // 1000} ms, {nodes.resident_mib} MiB: {line}", flush=True)
+        print(f"{number + 1}/{len(lines)} {nodes.peaks}: {line}", flush=True)
 
 
 def crowd(nodes: Nodes, name: str, count: int, requests: bytes, then: bytes = b"") -> None:
@@ -110,7 +110,7 @@ def crowd(nodes: Nodes, name: str, count: int, requests: bytes, then: bytes = b"
         must(encode(b"SESSION", b"CREATE", b"bob"))
         nodes.check(name)
     nodes.check(f"the end of {name}")
-    print(f"turn {nodes.longest_turn // 1000} ms, {nodes.resident_mib} MiB: {name}", flush=True)
+    print(f"{nodes.peaks}: {name}", flush=True)
 
 
 def try_crowds(nodes: Nodes) -> None:
@@ -170,7 +170,7 @@ def try_rewrites(nodes: Nodes, seconds: int) -> None:
     if not done:
         raise Failed("each rewrite was refused")
     nodes.check("rewrites beside a full log")
-    print(f"turn {nodes.longest_turn // 1000} ms, {nodes.resident_mib} MiB: {done} rewrites beside a full log", flush=True)
+    print(f"{nodes.peaks}: {done} rewrites beside a full log", flush=True)
 
 
 def send_random(seed: str, seconds: int, secrets: dict[bytes, bytes]) -> int:
@@ -200,7 +200,7 @@ def try_requests(nodes: Nodes, options: argparse.Namespace) -> None:
         clients = [pool.submit(send_random, f"{options.seed}-{each}", options.seconds, secrets) for each in range(4)]
         count = sum(client.result() for client in clients)
     nodes.check(f"{count} random requests of seed {options.seed}")
-    print(f"{count} random requests; longest turn {nodes.longest_turn // 1000} ms, {nodes.resident_mib} MiB resident")
+    print(f"{count} random requests; {nodes.peaks}")
 
 
 def main() -> int:

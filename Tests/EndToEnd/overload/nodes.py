@@ -12,7 +12,12 @@ import harness
 from resp import encode
 
 PORTS = (27201, 27202, 27203)
-MEMORY_MIB, TURN_MICROSECONDS = 256, 50_000
+MEMORY_MIB = 256
+# Nine tenths of the host that this limit needs.
+RESIDENT_MIB = 2 * MEMORY_MIB * 9 // 10
+# About 50 ms: three steps take a nanosecond. The time only guards against work that nothing counts, and so is far above what
+# a busy host adds: half an election timeout.
+TURN_STEPS, TURN_MICROSECONDS = 150_000_000, 250_000
 # The allocator keeps the addresses of the memory that it has returned: about five times the limit.
 ADDRESS_SPACE_MIB = 9 * MEMORY_MIB
 # Database 0 is spread, so that requests with many keys are split. This one is together.
@@ -44,7 +49,7 @@ class Nodes:
     def __init__(self, children: list[subprocess.Popen[bytes]]) -> None:
         self.children = children
         self.problems: list[str] = []
-        self.longest_turn = self.resident_mib = 0
+        self.turn_steps = self.turn_microseconds = self.resident_mib = 0
         # Leaders are spread over the nodes in the first seconds.
         self.terms, before = self.read_terms(), None
         while self.terms != before:
@@ -63,19 +68,25 @@ class Nodes:
         for number, child in enumerate(self.children, 1):
             if child.poll() is not None:
                 raise harness.Failed(f"node {number} has ended with {child.returncode}, after {after}")
-        turn = max(map(int, re.findall(rb"longest_turn_cpu_usec:(\d+)", self.info())))
+        info = self.info()
+        steps, used = (max(map(int, re.findall(rb"longest_turn_%s:(\d+)" % unit, info))) for unit in (b"steps", b"cpu_usec"))
         statuses = "".join(pathlib.Path(f"/proc/{child.pid}/status").read_text() for child in self.children)
         resident = max(map(int, re.findall(r"VmHWM:\s+(\d+)", statuses))) >> 10
         terms = self.read_terms()
         for is_wrong, problem in (
             (not terms or terms != self.terms, "an election"),
-            (turn > max(self.longest_turn, TURN_MICROSECONDS), f"a turn of {turn // 1000} ms"),
-            (resident > self.resident_mib and resident >= 2 * MEMORY_MIB, f"{resident} MiB of resident memory"),
+            (steps > max(self.turn_steps, TURN_STEPS), f"a turn of {steps:,} steps"),
+            (used > max(self.turn_microseconds, TURN_MICROSECONDS), f"a turn of {used // 1000} ms"),
+            (resident > self.resident_mib and resident >= RESIDENT_MIB, f"{resident} MiB of resident memory"),
         ):
             if is_wrong:
                 self.problems.append(f"{problem}, after {after}")
                 print(f"FAILED: {self.problems[-1]}", flush=True)
-        self.terms, self.longest_turn, self.resident_mib = terms, turn, resident
+        self.terms, self.turn_steps, self.turn_microseconds, self.resident_mib = terms, steps, used, resident
+
+    @property
+    def peaks(self) -> str:
+        return f"turn {self.turn_steps // 1_000_000} million steps, {self.turn_microseconds // 1000} ms; {self.resident_mib} MiB"
 
 
 @contextlib.contextmanager

@@ -7,9 +7,9 @@
 # kinds, from several clients at once. Before all that, other nodes get the largest transactions beside saves that keep
 # their logs full.
 #
-# It fails if a node ends, if there is an election, if a node's resident memory reaches twice the limit, or if a turn of
-# a reactor takes more than 50 ms of processor time. It needs an optimized build, and a host that steals little time
-# (`st` in vmstat): the longest turns come close to that bar.
+# It fails if a node ends, if there is an election, if a node's resident memory reaches nine tenths of twice the limit, or if
+# a turn of a reactor counts more than 150 million steps of work, about 50 ms. Uncounted work shows as a turn with more than
+# 250 ms of processor time. It needs an optimized build.
 #
 #   --seed N      repeats the random requests (default: 1)
 #   --seconds N   how long they run, and the first phase too (default: 60)
