@@ -84,8 +84,8 @@ let product = """
 /// What tests and scripts use, in Tests/Tools.
 let tools = """
     Checkers:
-    Simulation: Bytes Checkers Commands Fitness HoldfastWire Keyspace PeerWire RaftCore Replica \
-        Requests Routing StateMachine NIOCore
+    Simulation: Bytes Checkers Commands Fitness HoldfastWire Keyspace NodeCore PeerWire RaftCore \
+        Replica Requests Routing StateMachine NIOConcurrencyHelpers NIOCore
     simulate: Simulation ArgumentParser
     check-history: Checkers ArgumentParser
     chaos-client: HoldfastClient Logging
@@ -107,6 +107,7 @@ let tests = """
     RoutingTests: Routing TestKit
     CommandsTests: Commands Scripting TestConditions
     RequestsTests: Requests Simulation TestKit
+    NodeCoreTests: NodeCore
     SessionAPITests: HoldfastTesting SessionAPI TestKit
     SealingTests: Sealing TestKit
     LogStoreTests: LogStore TestKit
@@ -192,8 +193,8 @@ if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
 // they use: `scripts/mutate` builds them once for each mutation.
 if Context.environment["HOLDFAST_PURE"] == "1" {
     keepOnly(
-        "simulate check-history BytesTests FitnessTests KeyspaceTests PeerWireTests RaftCoreTests "
-            + "ReplicaTests RequestsTests RoutingTests StateMachineTests"
+        "simulate check-history BytesTests FitnessTests KeyspaceTests NodeCoreTests PeerWireTests "
+            + "RaftCoreTests ReplicaTests RequestsTests RoutingTests StateMachineTests"
     )
     package.traits = []
     package.dependencies = zip(package.dependencies, packages).compactMap { dependency, known in

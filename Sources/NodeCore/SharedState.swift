@@ -7,11 +7,11 @@ import StateMachine
 
 /// The node's timeouts, in ticks.
 package struct Timeouts: Sendable {
-    let tickMilliseconds: Int
-    let election: Int
-    let parking: Int
-    let commit: Int
-    let diskStall: Int
+    package let tickMilliseconds: Int
+    package let election: Int
+    package let parking: Int
+    package let commit: Int
+    package let diskStall: Int
 
     package init(tickMilliseconds: Int, election: Int, parking: Int, commit: Int, diskStall: Int) {
         (self.tickMilliseconds, self.election) = (tickMilliseconds, election)
@@ -20,7 +20,7 @@ package struct Timeouts: Sendable {
 }
 
 package final class SharedState: Sendable {
-    let timeouts: Timeouts
+    package let timeouts: Timeouts
     let reactorCount: Int
     package let fitness: NIOLockedValueBox<Fitness>
     package let memory: NIOLockedValueBox<MemoryGovernor>

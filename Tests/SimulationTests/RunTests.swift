@@ -13,6 +13,16 @@ struct RunTests {
         #expect(SickCluster(seed: 1, fault: fault).run() == nil)
     }
 
+    @Test("A full store stays within its host under each load", .slow, arguments: FullCluster.Load.allCases)
+    func memory(load: FullCluster.Load) {
+        let cluster = FullCluster(seed: 1, load: load)
+        #expect(cluster.run() == nil)
+        #expect(cluster.counts[.slowedTurns] > 0 && cluster.counts[.snapshotsStored] > 3)
+        #expect(cluster.peak > cluster.hostBytes / 2)
+        #expect((cluster.counts[.longCommands] > 0) == (load == .rewrites))
+        #expect((cluster.counts[.evictedClients] > 0) == (load == .crowd))
+    }
+
     @Test("A seed gives the same trace twice", .slow, arguments: [5, 7, 19] as [UInt64])
     func determinism(seed: UInt64) {
         var options = Options(seed: seed)

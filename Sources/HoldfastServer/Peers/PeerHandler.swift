@@ -176,8 +176,7 @@ final class PeerHandler: ChannelInboundHandler {
             guard isAddressedCorrectly(peer, from: from, to: to) else {
                 return refuse("vitals with a wrong sender or recipient", context)
             }
-            reactor.core.peer(peer)?.received(at: reactor.ticks)
-            reactor.node.fitness.withLockedValue { $0.receive(vitals, from: peer) }
+            reactor.core.receive(vitals, from: peer)
         case .hello: refuse(Self.helloRule, context)
         }
     }

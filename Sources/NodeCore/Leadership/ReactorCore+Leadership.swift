@@ -65,6 +65,11 @@ extension ReactorCore {
 
     // MARK: Fitness and balance
 
+    package func receive(_ vitals: Vitals, from id: NodeID) {
+        peer(id)?.received(at: ticks)
+        shared.fitness.withLockedValue { $0.receive(vitals, from: id) }
+    }
+
     /// Called after each tick of the first reactor. `measure` adds the processor and the disk to
     /// the sample. Returns the judgement if it was made again; the next ticks act on it.
     package func judgeFitness(_ measure: (inout Fitness.Sample) -> Void) -> Judgement? {

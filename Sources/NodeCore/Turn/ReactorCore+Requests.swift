@@ -12,7 +12,7 @@ package import Routing
 extension ReactorCore {
     // MARK: Requests
 
-    func lookUp(_ request: ClientRequest, in id: GroupID, suitsFollower: Bool) -> Bool {
+    package func lookUp(_ request: ClientRequest, in id: GroupID, suitsFollower: Bool) -> Bool {
         guard let group = groups[Int(id.rawValue)], group.memberState != .removed,
             group.requests.lookUp(
                 request,

@@ -17,38 +17,13 @@ struct ClientMemoryTests {
 
     private func client(_ number: UInt64) -> ClientID { ClientID(reactor: 0, connection: number) }
 
-    @Test(
-        "clients give way when the process nears the size of its machine, in MiB",
-        arguments: [(256, 448, 100), (256, 468, 80), (256, 600, 32), (400, 700, 100)]
-    )
-    func nearMachineSize(data: Int, resident: Int, kept: Int) {
-        var limits = ServerLimits()
-        limits.memoryBytesMax = 256 << 20
-        let limit = limits.clientBytesMax(
-            held: 100 << 20,
-            dataBytes: data << 20,
-            residentBytes: resident << 20
-        )
-        #expect(limit == kept << 20)
-    }
-
-    @Test(
-        "long work has the room that the process leaves in its machine, in MiB",
-        arguments: [(256, 100, 412), (256, 532, -20), (1024, 1400, 648), (0, 9000, .max >> 20)]
-    )
-    func machineRoom(limit: Int, resident: Int, room: Int) {
-        var limits = ServerLimits()
-        limits.memoryBytesMax = limit << 20
-        #expect(limits.machineRoom(dataBytes: 0, residentBytes: resident << 20) >> 20 == room)
-    }
-
     @Test("above the limit the largest client is closed, once")
     func eviction() {
         var memory = ClientMemory()
-        check(memory.record(60, of: client(1), limit: 100), [])
-        check(memory.record(30, of: client(2), limit: 100), [])
-        check(memory.record(20, of: client(3), limit: 100), [client(1)])
-        check(memory.record(70, of: client(1), limit: 100), [])
+        for (number, bytes, evicted) in [(1, 60, false), (2, 30, false), (3, 20, true), (1, 70, false)] {
+            memory.record(bytes, of: client(UInt64(number)))
+            check(memory.shrink(to: 100), evicted ? [client(1)] : [])
+        }
         memory.closed(client(1))
         memory.closed(client(2))
         #expect(memory.bytes == 20)
@@ -62,15 +37,15 @@ struct ClientMemoryTests {
         check(gate.leave(2), [])
         check(gate.leave(1), [2])
         check(gate.enter(2, at: 0), true)
-        check(gate.enter(3, at: HoldfastServer.Limits.largeRequestTicks), true)
-        let passed = (HoldfastServer.Limits.largeRequestTicks...200).first { tick in
+        check(gate.enter(3, at: NodeCore.Limits.largeRequestTicks), true)
+        let passed = (NodeCore.Limits.largeRequestTicks...200).first { tick in
             gate.extendTurn(of: 3, at: tick)
             return gate.enter(4, at: tick)
         }
         check(
             passed,
-            2 * HoldfastServer.Limits.largeRequestTicks
-                + HoldfastServer.Limits.busyLargeRequestTicks - 1
+            2 * NodeCore.Limits.largeRequestTicks
+                + NodeCore.Limits.busyLargeRequestTicks - 1
         )
     }
 
@@ -80,8 +55,8 @@ struct ClientMemoryTests {
     )
     func unasked(isFirst: Bool) throws {
         let bench = try TestNode()
-        let most = HoldfastServer.Limits.unaskedBytesMax
-        if !isFirst { check(bench.reactor.unaskedInput.admit(most, of: 9), true) }
+        let most = NodeCore.Limits.unaskedBytesMax
+        if !isFirst { check(bench.reactor.core.memory.unaskedInput.admit(most, of: 9), true) }
         for _ in 0..<4 {
             var bytes = ByteBuffer(repeating: 10, count: most / 2)
             bench.connection.received(&bytes)
@@ -89,7 +64,7 @@ struct ClientMemoryTests {
         }
         #expect(bench.connection.parser.bufferedBytes == (isFirst ? 2 * most : 0))
         #expect(
-            bench.reactor.node.clientMemory.withLockedValue(\.evictedCount) == (isFirst ? 0 : 1)
+            bench.reactor.node.shared.memory.withLockedValue(\.clients.evictedCount) == (isFirst ? 0 : 1)
         )
     }
 
@@ -111,23 +86,23 @@ struct ClientMemoryTests {
         }
         let isEqual = written == String(buffer: expected.buffer)
         #expect(isEqual)
-        #expect(bench.node.clientMemory.withLockedValue(\.bytes) == 0)
+        #expect(bench.node.shared.memory.withLockedValue(\.clients.bytes) == 0)
     }
 
     @Test("stored values count as a client's once it has left them unread for a while")
     func unread() throws {
         let bench = try TestNode()
-        bench.reactor.limits.memoryBytesMax = 1
+        bench.reactor.core.limitMemory(to: 1)
         bench.receive("HVALS a\r\n")
         bench.complete(
             bench.target(0),
             with: .array(Array(repeating: .bulk(Self.value), count: 200))
         )
         bench.connection.dispatcher.tick()
-        #expect(bench.node.clientMemory.withLockedValue(\.evictedCount) == 0)
+        #expect(bench.node.shared.memory.withLockedValue(\.clients.evictedCount) == 0)
         bench.reactor.view.ticks += HoldfastServer.Limits.sharedReplyTicks + 1
         bench.connection.dispatcher.tick()
-        #expect(bench.node.clientMemory.withLockedValue(\.evictedCount) == 1)
+        #expect(bench.node.shared.memory.withLockedValue(\.clients.evictedCount) == 1)
     }
 
     @Test("a trickling upload is closed only if memory is short", arguments: [false, true])
@@ -136,14 +111,14 @@ struct ClientMemoryTests {
         bench.receive("*2\r\n$4\r\nECHO\r\n$900000\r\n" + String(repeating: "x", count: 200_000))
         for _ in 0..<HoldfastServer.Limits.stalledRequestTicks {
             bench.receive("x")
-            bench.reactor.areClientsShortOfMemory = isShort
+            bench.reactor.core.memory.permissions.slowsClients = isShort
             bench.connection.tick()
         }
         #expect(bench.connection.isOpen)
         bench.connection.tick()
         #expect(bench.connection.isOpen != isShort)
         #expect(try bench.written().hasPrefix("-OVERLOADED") == isShort)
-        #expect((bench.node.clientMemory.withLockedValue(\.bytes) == 0) == isShort)
+        #expect((bench.node.shared.memory.withLockedValue(\.clients.bytes) == 0) == isShort)
     }
 
     @Test("a client that reads has longer, but not for ever")

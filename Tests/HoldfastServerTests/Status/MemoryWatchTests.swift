@@ -3,6 +3,7 @@
 import ClusterStatus
 import Foundation
 import Logging
+import NIOCore
 import RaftCore
 import Testing
 
@@ -16,7 +17,7 @@ struct MemoryWatchTests {
     private mutating func warnings(limit: Int = 512, data: Int = 0, resident: Int = 0)
         -> [MemoryWarning]
     {
-        watch.machineBytes = 940 << 20
+        watch.physicalBytes = 940 << 20
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         watch.check(
             limit: limit << 20,
@@ -49,23 +50,15 @@ struct MemoryWatchTests {
         #expect(watch.slowedMilliseconds == 5_500)
     }
 
-    @Test(
-        "the lowest limit of a control group counts",
-        arguments: [
-            ("0::/a/b", "a/memory.max"), ("0::/", "memory.max"),
-            ("5:cpu:/\n4:memory:/docker/1", "memory/memory.limit_in_bytes"),
-        ]
-    )
-    func groups(membership: String, file: String) throws {
+    /// Returns what `read` finds on a host with these files, besides a group without limits.
+    private func limit(_ membership: String, _ files: [String: String], _ read: (HostLimits) -> Int) throws -> Int {
         let root = NSTemporaryDirectory() + "holdfast-memory-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: root) }
-        #expect(HostLimits(root: root).bytes > 1 << 20)
-        let files = [
+        let others = [
             "proc/self/cgroup": membership, "sys/fs/cgroup/a/b/memory.max": "max",
-            "sys/fs/cgroup/\(file)": "1048576", "sys/fs/cgroup/a/cpu.max": "50000 100000",
-            "sys/fs/cgroup/a/b/cpu.max": "max 100000",
+            "sys/fs/cgroup/a/b/cpu.max": "max 100000", "proc/self/status": "Cpus_allowed:\tff,ffffffff",
         ]
-        for (path, text) in files {
+        for (path, text) in others.merging(files, uniquingKeysWith: { $1 }) {
             let url = URL(fileURLWithPath: "\(root)/\(path)")
             try FileManager.default.createDirectory(
                 at: url.deletingLastPathComponent(),
@@ -73,7 +66,33 @@ struct MemoryWatchTests {
             )
             try Data((text + "\n").utf8).write(to: url)
         }
-        #expect(HostLimits(root: root).bytes == 1 << 20)
-        if membership == "0::/a/b" { #expect(HostLimits(root: root).cores == 1) }
+        return read(HostLimits(root: root))
+    }
+
+    @Test(
+        "the lowest limit of a control group counts",
+        arguments: [
+            ("0::/a/b", "a/memory.max"), ("0::/", "memory.max"), ("0::/a/b", "a/b/memory.high"),
+            ("5:cpu:/\n4:memory:/docker/1", "memory/memory.limit_in_bytes"),
+        ]
+    )
+    func groups(membership: String, file: String) throws {
+        #expect(try limit(membership, [:], \.bytes) > 1 << 20)
+        #expect(try limit(membership, ["sys/fs/cgroup/\(file)": "1048576"], \.bytes) == 1 << 20)
+    }
+
+    @Test("the quota of a service, and the allowed processors, limit the cores")
+    func cores() throws {
+        #expect(try limit("0::/a/b", [:], \.cores) == System.coreCount)
+        #expect(try limit("0::/a/b", ["sys/fs/cgroup/a/cpu.max": "50000 100000"], \.cores) == 1)
+        #expect(try limit("0::/", ["proc/self/status": "Cpus_allowed:\t00,00000020"], \.cores) == 1)
+        for mount in ["cpu", "cpu,cpuacct"] {
+            for (quota, cores) in [("100000", 1), ("-1", System.coreCount)] {
+                let service = "sys/fs/cgroup/\(mount)/system.slice/holdfast.service/cpu.cfs_"
+                let files = [service + "quota_us": quota, service + "period_us": "100000"]
+                let membership = "3:cpuset:/\n2:cpu,cpuacct:/system.slice/holdfast.service"
+                #expect(try limit(membership, files, \.cores) == cores)
+            }
+        }
     }
 }

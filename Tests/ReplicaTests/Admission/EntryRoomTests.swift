@@ -1,4 +1,4 @@
-// Tests that a committed entry waits while its copies would outgrow the machine.
+// Tests that a committed entry waits while its copies would outgrow the host.
 
 import Keyspace
 import RaftCore
@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Room for long commands")
 struct EntryRoomTests {
-    enum Relief: CaseIterable, Sendable { case snapshots, machine, budget, timeLimit }
+    enum Relief: CaseIterable, Sendable { case snapshots, host, timeLimit }
 
     private static let length = 100_000
     private var group: Group
@@ -18,9 +18,8 @@ struct EntryRoomTests {
     /// Snapshots could free much, and there is room for a third of the copies of `appends`.
     private static var short: MemoryLimit {
         var limit = MemoryLimit(bytes: 1 << 30)
-        limit.logRoom = LogRoom(bytes: 500_000, quarter: 500_000)
-        limit.machineRoom = 1_000_000
-        limit.freeableBytes = 1_000_000
+        limit.permissions.copiedBytes = 1_000_000
+        limit.permissions.isFreeing = true
         return limit
     }
 
@@ -68,22 +67,18 @@ struct EntryRoomTests {
         // The follower learns of the commit with the next heartbeat.
         for _ in 0..<10 where !group[follower].isSlowed { pass(ticks: 1) }
         #expect(group[follower].memoryUse.backlog > 30 * Self.length)
-        // As the driver does, which counts the copies.
-        limit.logRoom.bytes -= 30 * Self.length
-        set(limit, at: follower)
         group.turn(follower) { replica, _ in replica.shrinkLog() }
         pass(ticks: 20)
         #expect(appended(at: leader) == 30 && appended(at: follower) == 0)
         #expect(group[follower].isSlowed && group[follower].raft.snapshot.position.index == before)
 
         switch relief {
-        case .snapshots: limit.freeableBytes = 0
-        case .machine: limit.machineRoom = 10_000_000
-        case .budget: limit.logRoom.bytes = 0
+        case .snapshots: limit.permissions.isFreeing = false
+        case .host: limit.permissions.copiedBytes = 10_000_000
         case .timeLimit: pass(ticks: 600)
         }
         set(limit, at: follower)
-        if relief == .snapshots || relief == .budget {
+        if relief == .snapshots {
             pass(ticks: 5)
             #expect(appended(at: follower) == 0, "the process has had no time to shrink")
         }
@@ -110,7 +105,7 @@ struct EntryRoomTests {
         set(Self.short, at: leader)
         group.write(try appends(8), at: leader)
         var limit = Self.short
-        limit.machineRoom = -1
+        limit.permissions.copiedBytes = -1
         set(limit, at: leader)
         group.write(redis("APPEND", "a", "x"), at: leader)
         #expect(appended(at: leader) == 9)

@@ -98,7 +98,7 @@ struct SlowedWritesTests {
         )
         for _ in 0..<3 {
             group.tickAll(count: 20)
-            group.turn(leader) { replica, _ in replica.memoryLimit?.logRoom.bytes = 1 }
+            group.turn(leader) { replica, _ in replica.memoryLimit?.permissions.logBytes = 1 }
             group.setLogRoom(0, at: leader)
         }
         #expect(group[leader].isSlowed)
@@ -124,19 +124,19 @@ struct SlowedWritesTests {
     }
 
     @Test(
-        "a follower that the majority needs continues until its machine is full",
+        "a follower that the majority needs continues until its host is full",
         arguments: [false, true]
     )
-    mutating func neededFollower(isMachineFull: Bool) {
+    mutating func neededFollower(isHostFull: Bool) {
         let followers = group.followers(of: leader)
         group.crash(followers[0])
         group.setLogRoom(-2, at: followers[1])
         group.turn(followers[1]) { replica, _ in
-            replica.memoryLimit?.machineRoom = isMachineFull ? -1 : 0
+            replica.memoryLimit?.permissions.appends = isHostFull ? .never : .ifNeeded
         }
         resume()
         group.tickAll(count: 8)
-        #expect(group.answers.words(save) == [isMachineFull ? nil : .applied])
+        #expect(group.answers.words(save) == [isHostFull ? nil : .applied])
     }
 
     @Test(
@@ -144,7 +144,7 @@ struct SlowedWritesTests {
         arguments: [5, 31]
     )
     mutating func fullFollower(ticks: Int) {
-        neededFollower(isMachineFull: true)
+        neededFollower(isHostFull: true)
         group.tickAll(count: 10)
         let later = group.submit([.write(login(1))], at: leader, client: 2)
         group.tickAll(count: ticks)

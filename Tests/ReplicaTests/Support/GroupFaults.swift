@@ -118,7 +118,9 @@ extension Group {
     /// Sets the room of a node's log, in quarters of its spare memory.
     mutating func setLogRoom(_ quarters: Int, at id: NodeID) {
         var limit = MemoryLimit(bytes: 1 << 30)
-        limit.logRoom = LogRoom(bytes: quarters << 24, quarter: 1 << 24)
+        limit.permissions.logBytes = quarters << 24
+        limit.permissions.appends = quarters < -1 ? .ifNeeded : .always
+        limit.permissions.allowsSmallWrites = quarters >= -2
         turn(id) { replica, _ in replica.memoryLimit = limit }
     }
 }

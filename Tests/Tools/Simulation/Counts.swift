@@ -32,6 +32,8 @@ package enum Counter: Int, CaseIterable, Sendable {
     case trimmedRecords, statesReleased
     /// Turns in which writes waited for a snapshot.
     case slowedTurns
+    /// Events of `FullCluster`.
+    case longCommands, evictedClients
     /// Scripts whose guards did not hold.
     case scriptConflicts
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled

@@ -1,11 +1,11 @@
 // One simulated node: what survives its process (disk, clocks), and the process itself. The process
-// does the same as the server's reactor, in the same order: it reads its inputs, ends the turn, and
-// executes the effects. All of these are steps, and the process may be paused or crash between any
-// two of them.
+// passes its inputs to the server's core, runs a turn, and executes the effects. All of these are
+// steps, and the process may be paused or crash between any two of them.
 
 import Bytes
 import Keyspace
 import NIOCore
+import NodeCore
 import PeerWire
 import RaftCore
 import Replica
@@ -38,8 +38,8 @@ enum NodeInput {
 /// One step of a process.
 enum Step {
     case input(NodeInput)
-    case readClocks
-    case endTurn(MachineTime, Instant)
+    case beginTurn
+    case endTurn
     case persist(PersistBatch)
     case send(Message)
     case flush
@@ -54,9 +54,13 @@ enum Step {
 }
 
 /// The volatile part of a node. It works in turns: a turn is one iteration of its event loop.
-final class Process {
-    var replica: Replica
-    var clock: SteadyClock
+final class Process: SimulatedReactor {
+    private unowned let simulator: Simulator
+    private unowned let node: SimNode
+    private(set) lazy var group = core[Simulator.group]
+    var neighbors = Neighbors()
+    /// The messages and the other effects that are no steps yet.
+    var posted: [Message] = []
     var effects = ReplicaEffects()
     var inbox: [NodeInput] = []
     /// The steps of the current turn; the next one is at `position`.
@@ -71,8 +75,6 @@ final class Process {
     var applied = LogIndex.zero
     /// The Raft node at the start of the turn, for the checkers.
     var raftBeforeTurn: RaftNode?
-    /// Whether an input since the last turn was not `TurnLength.short`.
-    var needsWholeTurn = true
     /// The free disk space at the start of the turn, as far as the process knew.
     var spaceBefore = SpaceLevel.ample
     /// The term in which the last turn's reads were confirmed; the leadership may have ended in the
@@ -114,12 +116,36 @@ final class Process {
         var bytes: [UInt8]
     }
 
-    init(replica: Replica, clock: SteadyClock, knownPeers: KnownPeers, versions: PeerVersions) {
-        self.replica = replica
-        self.clock = clock
-        self.knownPeers = knownPeers
-        self.versions = versions
+    init(_ replica: Replica, on node: SimNode, in simulator: Simulator, knownPeers: KnownPeers) {
+        (self.node, self.simulator, self.knownPeers) = (node, simulator, knownPeers)
+        versions = PeerVersions(own: node.codec)
+        let (options, now) = (simulator.options, simulator.now)
+        super.init(
+            [replica],
+            Timeouts(
+                tickMilliseconds: Int(options.tick / Time.millisecond),
+                election: options.electionTicks,
+                parking: options.tuning.parkingTicks,
+                commit: options.tuning.pendingTicks,
+                diskStall: options.diskStallTicks
+            ),
+            clock: SteadyClock(startingAt: node.clock.wallTime(at: now), node.clock.instant(at: now)),
+            seed: node.starts
+        )
+        core.markDirty(group)
     }
+
+    var replica: Replica {
+        _read { yield group.replica }
+        _modify { yield &group.replica }
+    }
+
+    override var now: Instant { node.clock.instant(at: simulator.now) }
+    override var timeOfDay: MachineTime { node.clock.wallTime(at: simulator.now) }
+    /// Each batch of inputs ends with a turn anyway.
+    override func requestTurn(afterPause: Bool) {}
+    override func post(_ message: Message, of group: GroupID) { posted.append(message) }
+    override func executeEffects(of group: LocalGroup) { effects = group.effects }
 
     /// Closes the link after the peer has crashed, or has reconnected from a new process.
     func closeLink(from peer: NodeID) {

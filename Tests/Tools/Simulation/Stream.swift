@@ -20,6 +20,7 @@ enum StreamPurpose: UInt64 {
     case aimed
     case requests
     case sickness
+    case memory
 }
 
 /// A seeded random number generator.

@@ -1,5 +1,6 @@
 // Simulates the life of requests: clients send RESP to nodes with several groups, which run the
-// server's own module `Requests`. Disks and clocks have no faults here; `Simulator` has those.
+// server's own modules `Requests` and `NodeCore`. Disks and clocks have no faults here; `Simulator`
+// has those.
 //
 //     faults    crashes, pauses, partitions, broken connections and transfers of leadership
 //     healing   no new faults, and no new visits
@@ -15,6 +16,7 @@ import Commands
 import HoldfastWire
 import Keyspace
 import NIOCore
+import NodeCore
 import RaftCore
 import Replica
 import Requests
@@ -26,6 +28,7 @@ final class Cluster {
     static let electionTicks = 10
     static let patienceTicks = electionTicks / 2
     static let parkingTicks = 40
+    static let timeouts = Timeouts(tickMilliseconds: Int(tick / Time.millisecond), election: electionTicks, parking: parkingTicks, commit: parkingTicks, diskStall: 60)
 
     private static let faultsEnd = 7 * Time.second
     static let healedAt = faultsEnd + 2 * Time.second
@@ -163,11 +166,11 @@ final class Cluster {
         return partition.until - now
     }
 
-    func send(_ message: Message, in group: Int) {
+    func send(_ message: Message, in group: GroupID) {
         guard separation(message.from, message.to) == 0, let node = nodes[message.to] else {
             return
         }
-        node.after(latency()) { node.receive(message, in: group) }
+        node.after(latency()) { node.core.receive(message, for: group, at: node.now) }
     }
 
     /// Opens a connection from a client, or from another node.
@@ -227,7 +230,7 @@ final class Cluster {
         switch fault {
         case .crash: crash(node, for: duration)
         case .pause: node.pause(for: duration)
-        case .stall: node.stall = (random.between(1...4), duration)
+        case .stall: node.stall = (TurnPhase.allCases[random.between(1...4)], duration)
         case .partition: partition = ([node.id, random.pick(ids)], now + duration)
         case .reset:
             for socket in sockets where socket.node === node && socket.peer?.node != nil {
@@ -237,7 +240,7 @@ final class Cluster {
         }
     }
 
-    private func start(_ id: NodeID, from disks: [ClusterNode.Disk]) {
+    private func start(_ id: NodeID, from disks: [PlainDisk]) {
         nodes[id] = ClusterNode(id, disks, in: self)
     }
 
@@ -246,7 +249,7 @@ final class Cluster {
         for socket in sockets where socket.node === node { socket.close() }
         node.stop()
         for other in ids.compactMap({ nodes[$0] }) where separation(node.id, other.id) == 0 {
-            other.after(latency()) { other.replaceLeader(node.id) }
+            other.after(latency()) { other.core.replaceLeader(node.id) }
         }
         after(duration) { self.start(node.id, from: node.disks) }
     }

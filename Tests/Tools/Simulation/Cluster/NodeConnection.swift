@@ -4,11 +4,12 @@
 import Commands
 import HoldfastWire
 import NIOCore
+import NodeCore
 import RaftCore
 import Requests
 import StateMachine
 
-final class NodeConnection: DispatchClient {
+final class NodeConnection: DispatchClient, TurnTaker, ReplySender {
     private let socket: Socket
     private let node: ClusterNode
     private let dispatcher: Dispatcher
@@ -67,18 +68,19 @@ final class NodeConnection: DispatchClient {
     private var wantsInput: Bool { !isClosing && (pipeline.hasCapacity || dispatcher.isListening) }
 
     func serveLater() {
+        guard !isQueued else { return }
         isQueued = true
-        node.scheduleTurn()
+        node.core.serveLater(self, isBusy: !pipeline.isEmpty)
     }
 
-    func serve() {
-        guard isQueued else { return }
+    func serve(at now: Instant) -> Bool {
         while socket.receiver != nil, startNext() || parseNext() {}
         isQueued = false
         if hasInputEnded, !holdsParsing, !dispatcher.waitsForUsers, pipeline.hasCapacity {
             closeWhenDone()
         }
         if wantsInput { socket.isReading = true }
+        return false
     }
 
     private func startNext() -> Bool {
@@ -128,7 +130,6 @@ final class NodeConnection: DispatchClient {
         if pipeline.hasWaiting || parser.bufferedBytes > 0 || !isReading || hasInputEnded {
             serveLater()
         }
-        node.scheduleTurn()
     }
 
     func answer(_ request: Requests.ClientRequest, with session: SessionLookup) {
@@ -150,17 +151,21 @@ final class NodeConnection: DispatchClient {
 
     private func releaseReplies() {
         while let reply = pipeline.popReply() { output.append(reply) }
+        node.core.flushAtEnd(self)
     }
 
     func flush() {
         for reply in output { socket.send(.data(reply)) }
         output = []
-        if isClosing, pipeline.isEmpty { close() }
+        if isClosing, pipeline.isEmpty, socket.receiver != nil { close() }
     }
 
     func tick() { if holdsParsing { serveLater() } }
 
-    func closeWhenDone() { isClosing = true }
+    func closeWhenDone() {
+        isClosing = true
+        node.core.flushAtEnd(self)
+    }
 
     func close() {
         dispatcher.close()

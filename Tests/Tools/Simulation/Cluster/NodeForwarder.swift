@@ -2,6 +2,7 @@
 
 import HoldfastWire
 import NIOCore
+import NodeCore
 import RaftCore
 import Requests
 
@@ -37,13 +38,13 @@ final class NodeForwarder {
 
     func flush() {
         guard isOpen, queue.hasWaiting else { return }
-        node.checkForPause()
+        node.core.checkForPause(at: node.now)
         while let bytes = queue.takeNextToSend() { socket?.send(.data(bytes)) }
     }
 
     func tick() {
         let expired = queue.expire(before: node.view.ticks - Cluster.parkingTicks)
-        let isAlive = node.silentTicks(of: lane.peer) <= Cluster.electionTicks
+        let isAlive = node.core.peer(lane.peer)?.isAlive(at: node.view.ticks) == true
         complete(expired, isOpen || isAlive ? .busy : .notDone)
         recallIfNeeded()
         if let sign = queue.signOfLife(at: node.view.ticks) { socket?.send(.data(sign)) }

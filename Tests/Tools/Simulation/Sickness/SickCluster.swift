@@ -3,13 +3,15 @@
 //     healthy   every group is at its preferred leader
 //     sick      after ten seconds the groups are where they should be, and no election follows
 //     cured     the preferred leaders return
-//
-// `SickNode` runs the server's `Fitness` and `LeaderBalance` on bare Raft groups.
 
 import Fitness
+import Keyspace
+import NIOConcurrencyHelpers
+import NodeCore
 import RaftCore
+import StateMachine
 
-final class SickCluster {
+final class SickCluster: BareCluster {
     enum Fault: CaseIterable {
         case slowDisk, stutter, loss, cutLink, flapping, crashLoop
         /// These must not make any node unfit.
@@ -31,36 +33,34 @@ final class SickCluster {
         }
     }
 
-    /// All times are milliseconds.
     private static let sickness = 8_000..<36_000
+    private static let groups = 0..<3
 
-    let ids: [NodeID]
-    var random: Stream
-    private(set) var now = 0
-    private(set) var nodes: [SickNode] = []
     private let fault: Fault
     private let sick: NodeID
     private let other: NodeID
     private let slowSync: Int
-    private var queue = EventQueue<() -> Void>()
-    private var lastArrivals: [[NodeID]: Int] = [:]
+    /// The processes that have ended.
+    private var ended: [BareNode] = []
 
     init(seed: UInt64, fault: Fault? = nil) {
         var random = Stream(seed: seed, .sickness)
         let fault = fault ?? random.pick(Fault.allCases)
         let count = fault == .slowDiskAndDeath ? 3 : random.pick([3, 3, 5])
-        ids = (1...count).map { NodeID(UInt64($0)) }
+        let ids = (1...count).map { NodeID(UInt64($0)) }
         let first = random.below(3)
         (sick, other) = (ids[first], ids[(first + random.between(1...count - 1)) % count])
         slowSync = random.between(120...350)
-        (self.random, self.fault) = (random, fault)
-        nodes = ids.map { SickNode($0, in: self) }
+        self.fault = fault
+        super.init(nodeCount: count, random: random)
+        nodes = ids.map { BareNode($0, Self.groups.map { _ in PlainDisk() }, in: self) }
+        write()
     }
 
     /// Returns the reason for a failure.
     func run() -> String? {
-        defer { queue = EventQueue() }
-        return firstProblem().map {
+        defer { end() }
+        return (firstProblem() ?? failure).map {
             "\(fault) at node \(sick.rawValue) of \(ids.count), after \(now) ms: \($0)"
         }
     }
@@ -68,7 +68,7 @@ final class SickCluster {
     private func firstProblem() -> String? {
         advance(to: Self.sickness.lowerBound)
         guard isBalanced else { return "the preferred leaders do not lead" }
-        let first = node(other).rafts.map(\.term.rawValue)
+        let first = Self.groups.map { node(other).raft($0).term.rawValue }
         scheduleStops()
         advance(to: now + (fault == .slowDiskAndDeath ? 24_000 : 10_000))
         let terms = leaders.map { $0?.term }
@@ -81,7 +81,7 @@ final class SickCluster {
         }
         advance(to: Self.sickness.upperBound)
         // A restart needs two elections, and a vote can be split.
-        let elections = zip(node(other).rafts, first).map { $0.term.rawValue - $1 }.max() ?? 0
+        let elections = Self.groups.map { node(other).raft($0).term.rawValue - first[$0] }.max() ?? 0
         if fault.restartCount > 0, elections > 6 * fault.restartCount {
             return "elections keep failing"
         }
@@ -91,7 +91,7 @@ final class SickCluster {
             }
             advance(to: now + 500)
         }
-        return nodes.first { $0.wasUnfit && ($0.id != sick || fault.ailment == nil) }.map {
+        return (nodes + ended).first { $0.wasUnfit && ($0.id != sick || fault.ailment == nil) }.map {
             "node \($0.id.rawValue) was unfit without a cause"
         }
     }
@@ -114,28 +114,19 @@ final class SickCluster {
             ? "clients must leave it just if a majority is fit" : nil
     }
 
-    private var leaders: [RaftNode?] {
-        SickNode.groups.map { group in
-            nodes.filter(\.isUp).map { $0.rafts[group] }.filter(\.isLeader).max {
-                $0.term < $1.term
-            }
-        }
-    }
-
+    private var leaders: [RaftNode?] { Self.groups.map { leader(of: $0)?.raft($0) } }
     private var isBalanced: Bool { zip(leaders, ids).allSatisfy { $0?.id == $1 } }
 
-    private func node(_ id: NodeID) -> SickNode { nodes[Int(id.rawValue) - 1] }
-
-    // MARK: Time
-
-    func after(_ delay: Int, _ event: @escaping () -> Void) {
-        queue.schedule(event, at: UInt64(now + delay))
-    }
-
-    private func advance(to end: Int) {
-        while now < end, let (time, event) = queue.next() {
-            now = Int(time)
-            event()
+    /// Writes to each group twice a second.
+    private func write() {
+        after(500, write)
+        let command = Command.call(Call(plain: "SET", "key", value: [1]))
+        for node in nodes {
+            node.after(0) {
+                for group in Self.groups where node.raft(group).isLeader {
+                    node.submit(command, of: 0, to: group)
+                }
+            }
         }
     }
 
@@ -145,42 +136,42 @@ final class SickCluster {
     private var elapsed: Int { now - Self.sickness.lowerBound }
 
     private func scheduleStops() {
-        if fault == .slowDiskAndDeath { after(6_000) { self.node(self.other).crash(for: 22_500) } }
+        if fault == .slowDiskAndDeath { after(6_000) { self.crash(self.other, for: 22_500) } }
         for round in 0..<(fault == .crashLoop ? 4 : fault.restartCount) {
             after(round * 7_000) { [self] in
-                if fault != .crashLoop { node(sick).drain() }
-                after(200) { self.node(self.sick).crash(for: self.random.between(100...1_200)) }
+                if fault != .crashLoop { _ = node(sick).core.drain() }
+                after(200) { self.crash(self.sick, for: self.random.between(100...1_200)) }
             }
         }
     }
 
-    func syncTime(at id: NodeID) -> Int {
+    private func crash(_ id: NodeID, for milliseconds: Int) {
+        let old = node(id)
+        old.core.isStopped = true
+        ended.append(old)
+        after(milliseconds) { self.nodes[Int(id.rawValue) - 1] = BareNode(id, old.disks, in: self) }
+    }
+
+    override func syncTime(at id: NodeID) -> Int {
         current?.slowsAllDisks == true || id == sick && current?.ailment == .slowDisk ? slowSync : 2
     }
 
-    /// For how long the node's process is still stopped.
-    func pause(of id: NodeID) -> Int {
+    override func pause(of id: NodeID) -> Int {
         current == .stutter && id == sick ? max(0, 300 - now % 600) : 0
     }
 
-    /// Delivers a packet in order, as TCP does.
-    func send(from source: SickNode, to id: NodeID, _ deliver: @escaping (SickNode) -> Void) {
+    override func delay(from source: BareNode, to id: NodeID) -> Int? {
         let link = [source.id, id]
         var isLost = false
         switch current {
-        case .cutLink where link.contains(sick) && link.contains(other): return
-        case .flapping where link.contains(sick) && elapsed % 7_000 < 1_200: return
-        case .outage where link.contains(sick): return
+        case .cutLink where link.contains(sick) && link.contains(other): return nil
+        case .flapping where link.contains(sick) && elapsed % 7_000 < 1_200: return nil
+        case .outage where link.contains(sick): return nil
         case .loss where link.contains(sick), .allLinksLossy: isLost = random.oneIn(8)
         default: break
         }
-        source.fitness.record(Traffic(sentPackets: 1, lostPackets: isLost ? 1 : 0), to: id)
-        let arrival = max(lastArrivals[link] ?? 0, now + (isLost ? 100 : 1))
-        lastArrivals[link] = arrival
-        let target = node(id)
-        target.after(arrival - now) {
-            target.received(from: source.id)
-            deliver(target)
-        }
+        let traffic = Traffic(sentPackets: 1, lostPackets: isLost ? 1 : 0)
+        source.core.shared.fitness.withLockedValue { $0.record(traffic, to: id) }
+        return isLost ? 100 : 1
     }
 }

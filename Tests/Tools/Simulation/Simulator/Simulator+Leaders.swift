@@ -3,6 +3,7 @@
 // Raft, and expose a bug long before an entry is lost.
 
 import Keyspace
+import NodeCore
 import RaftCore
 import Replica
 import StateMachine
@@ -101,7 +102,7 @@ extension Simulator {
         let trueTime = NodeClock.correctTime(at: now)
         let stampError = time.difference(from: trueTime).count * Time.millisecond
         if stampError > stampErrorMax {
-            let own = node.process?.clock.time ?? time
+            let own = node.process?.core.clock.time ?? time
             logTrace("\(node.number) stamps \(time) at \(trueTime); its clock has \(own)")
         }
         stampErrorMax = max(stampErrorMax, stampError)

@@ -6,6 +6,7 @@
 import Bytes
 import Checkers
 import Keyspace
+import NodeCore
 import RaftCore
 import Replica
 import StateMachine
@@ -47,13 +48,10 @@ extension Simulator {
         return machine
     }
 
-    func shortenMemory(of replica: inout Replica) {
+    /// Called before each tick.
+    func shortenMemory(of process: Process) {
         guard isShortOfMemory else { return }
-        guard phase == .safety else { return replica.memoryLimit = nil }
-        // Other groups use the rest, and there are so many that this one may keep no history.
-        var limit = MemoryLimit(bytes: 1 << 30, usedByOthers: 15 << 26)
-        limit.logRoom = .simulated(at: now, on: replica.raft.id)
-        replica.memoryLimit = limit
+        process.neighbors.update(process.core, at: now, on: process.id, isFull: phase == .safety)
     }
 
     func checkPast(in replica: Replica) {
@@ -70,7 +68,7 @@ extension Simulator {
     /// Passes a received snapshot to the replica, in these runs after a time without a state.
     func load(_ machine: StateMachine, at mark: SnapshotMark, _ node: SimNode, _ process: Process) {
         guard isShortOfMemory,
-            process.replica.releaseState(for: mark, into: &process.effects) != nil
+            process.replica.releaseState(for: mark, into: &process.group.effects) != nil
         else {
             return process.replica.snapshotReceived(mark, machine)
         }
@@ -80,13 +78,5 @@ extension Simulator {
             .input(node.number, epoch: node.epoch, .snapshotLoaded(mark, machine)),
             at: now + wait
         )
-    }
-}
-
-extension LogRoom {
-    /// In each two seconds, the room is used up for 400 ms, and then overrun for 200.
-    static func simulated(at now: UInt64, on node: NodeID) -> LogRoom {
-        let step = (now / (200 * Time.millisecond) + 3 * node.rawValue) % 10
-        return step > 2 ? .unlimited : LogRoom(bytes: step == 2 ? -1 << 30 : 0, quarter: 500)
     }
 }

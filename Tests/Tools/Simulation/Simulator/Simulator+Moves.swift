@@ -2,6 +2,7 @@
 // that nodes drop it and soon take it back, often in the same term. Notices may be very late.
 
 import Bytes
+import NodeCore
 import RaftCore
 import Replica
 import Routing
@@ -109,7 +110,7 @@ extension Simulator {
         let batch = process.replica.drop(
             for: initialStateMachine(),
             seed: 0,
-            into: &process.effects
+            into: &process.group.effects
         )
         logTrace("\(node.number) drops its replica")
         counts[.drops] += 1

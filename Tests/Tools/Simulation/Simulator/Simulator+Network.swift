@@ -6,6 +6,7 @@
 
 import Bytes
 import NIOCore
+import NodeCore
 import PeerWire
 import RaftCore
 import Replica
@@ -186,7 +187,7 @@ extension Simulator {
     /// Sends a node's time to its peer, when a link opens and regularly afterwards.
     private func sendTime(of sender: SimNode, to node: SimNode, _ process: Process) {
         process.links[sender.number - 1].timeSentAt = now
-        process.clock.receive(
+        process.core.clock.receive(
             sender.clock.wallTime(at: now),
             from: sender.id,
             wall: node.clock.wallTime(at: now),

@@ -115,15 +115,7 @@ extension Simulator {
         )
         replica.isNewCluster =
             node.starts == 1 && node.number <= options.nodes && options.faults.upgrade == nil
-        let process = Process(
-            replica: replica,
-            clock: SteadyClock(
-                startingAt: node.clock.wallTime(at: now),
-                node.clock.instant(at: now)
-            ),
-            knownPeers: knownPeers(of: node),
-            versions: PeerVersions(own: node.codec)
-        )
+        let process = Process(replica, on: node, in: self, knownPeers: knownPeers(of: node))
         process.knownPeers.level = machine.level
         node.process = process
         node.membership = raft.membership

@@ -1,10 +1,11 @@
-// Models a turn, one iteration of the server's event loop: feed the inputs to the `Replica`, call
-// `endTurn`, execute the effects. Each action is a `Step`, and the process may be paused before any
-// step: for example after reading the clock, before a lookup, or between the lookup and the reply.
+// Runs a turn of the server's core: passes its inputs, runs its phases, and executes the effects.
+// Each action is a `Step`, and the process may be paused before any step: for example after reading
+// the clock, before a lookup, or between the lookup and the reply.
 
 import Bytes
 import HoldfastWire
 import Keyspace
+import NodeCore
 import PeerWire
 import RaftCore
 import Replica
@@ -58,11 +59,10 @@ extension Simulator {
         process.clearSteps()
         for input in process.inbox { process.steps.append(.input(input)) }
         process.inbox.removeAll(keepingCapacity: true)
-        process.steps.append(.readClocks)
+        process.steps.append(.beginTurn)
         process.raftBeforeTurn = process.replica.raft
         process.spaceBefore = process.replica.space
-        limitMemory(of: &process.replica)
-        shortenMemory(of: &process.replica)
+        limitMemory(of: process)
         counts[.turns] += 1
         runSteps(node, process)
     }
@@ -109,9 +109,11 @@ extension Simulator {
     private func perform(_ step: Step, _ node: SimNode, _ process: Process) {
         switch step {
         case .input(let input): feed(input, node, process)
-        case .readClocks:
-            process.steps.append(.endTurn(readClock(node, process), node.clock.instant(at: now)))
-        case .endTurn(let time, let clock): endTurn(time, clock, node, process)
+        case .beginTurn:
+            _ = process.core.run(.begin)
+            if process.replica.isLeader, process.group.isDirty { checkStamp(process.core.clock.time, of: node) }
+            process.steps.append(.endTurn)
+        case .endTurn: endTurn(node, process)
         case .persist(let batch): persist(batch, node, process)
         case .send(let message): send(message, node, process)
         case .flush: flush(node, process)
@@ -126,16 +128,21 @@ extension Simulator {
     }
 
     private func feed(_ input: NodeInput, _ node: SimNode, _ process: Process) {
-        let clock = node.clock.instant(at: now)
+        let (core, group) = (process.core, process.group)
         switch input {
-        case .frame, .persisted: break
-        default: process.needsWholeTurn = true
+        case .tick, .frame, .persisted, .lostContact, .peerDied: break
+        default: core.markDirty(group)
         }
         switch input {
         case .tick:
-            process.replica.space = node.diskFaults.space(at: now)
-            process.replica.tick(at: clock, into: &process.effects)
-        case .frame(let frame, let peer): feed(frame, from: peer, at: clock, process)
+            shortenMemory(of: process)
+            core.tick(space: node.diskFaults.space(at: now))
+            // As if the node had so many groups that this one may keep no history.
+            group.replica.keptHistory[nil] = HistoryBytes()
+        case .frame(.message(_, let message), _): core.receive(message, for: group.id, at: process.now)
+        case .frame(.heartbeats(let heartbeats), _):
+            for (_, message) in heartbeats { core.receive(message, for: group.id, at: process.now) }
+        case .frame: break
         case .request(let request):
             if options.sabotage == .readsWithoutQuorum,
                 let reply = request.work.unconfirmedReply(from: process.replica.machine)
@@ -150,13 +157,12 @@ extension Simulator {
             // Every third attempt is as at the cluster port. A corrupted follower would mislead its
             // clients until the digests are compared.
             if request.attempt % 3 == 0 || node.isCorrupt {
-                process.replica.submit(step, token, into: &process.effects)
+                process.replica.submit(step, token, into: &group.effects)
             } else {
-                process.replica.submitAtFollower(step, token, into: &process.effects)
+                process.replica.submitAtFollower(step, token, into: &group.effects)
                 if process.replica.readsAtFollower { aimAtFollowerRead(node, process) }
             }
-        case .persisted(let mark):
-            if process.replica.persisted(mark) == .whole { process.needsWholeTurn = true }
+        case .persisted(let mark): core.persisted(mark, in: group)
         case .snapshotStored(let mark): process.replica.snapshotStored(mark)
         case .snapshotAbandoned: process.replica.snapshotAbandoned()
         case .snapshotReceived(let mark, let machine): load(machine, at: mark, node, process)
@@ -166,8 +172,8 @@ extension Simulator {
             process.replica.chunkStored(position, through: end)
         case .snapshotDamaged(let position): process.replica.snapshotDamaged(position)
         case .fetched(let fetch, let chunk): process.replica.fetched(fetch, chunk)
-        case .lostContact(let peer): process.replica.lostContact(with: peer)
-        case .peerDied(let peer): process.replica.peerDied(peer, at: clock)
+        case .lostContact(let peer): core.lostContact(with: peer)
+        case .peerDied(let peer): core.replaceLeader(peer)
         case .transfer(let target): process.replica.transferLeadership(to: target)
         case .change(let change, let token):
             // A paused node may read the request after the safety phase. Ignore it then: the change
@@ -178,56 +184,24 @@ extension Simulator {
             process.replica.submit(
                 .write(.audited(.raiseLevel(level), by: Requester(user: [], address: []))),
                 process.newToken(),
-                into: &process.effects
+                into: &group.effects
             )
         case .excluded(let position): dropIfAllowed(excludedAt: position, node, process)
         case .continueWork: break
         }
     }
 
-    private func feed(_ frame: Frame, from peer: NodeID, at clock: Instant, _ process: Process) {
-        func receive(_ message: Message) {
-            if process.replica.receive(message, at: clock) == .whole {
-                process.needsWholeTurn = true
-            }
+    /// Runs the rest of a turn, checks the invariants, and queues a step for each effect.
+    private func endTurn(_ node: SimNode, _ process: Process) {
+        let isWhole = process.group.isDirty
+        let time = process.core.clock.time
+        var next: TurnPhase? = .requests
+        while let phase = next { next = process.core.run(phase) }
+        if !isWhole { checkShortTurn(node, process) }
+        // A log that is ahead of the node's clock has a time of its own.
+        if isWhole, process.replica.isLeader, process.replica.time > max(time, NodeClock.correctTime(at: now)) {
+            checkStamp(process.replica.time, of: node)
         }
-        switch frame {
-        case .message(_, let message): receive(message)
-        case .heartbeats(let heartbeats): for (_, message) in heartbeats { receive(message) }
-        case .hello, .notice, .vitals: break
-        }
-    }
-
-    /// Returns the time stamp for this turn's entries.
-    private func readClock(_ node: SimNode, _ process: Process) -> MachineTime {
-        process.clock.read(wall: node.clock.wallTime(at: now), at: node.clock.instant(at: now))
-        if process.replica.isLeader {
-            process.clock.markSteady()
-            checkStamp(process.clock.time, of: node)
-        }
-        return process.clock.time
-    }
-
-    /// Ends the replica's turn, checks the invariants, and queues a step for each effect.
-    private func endTurn(
-        _ time: MachineTime,
-        _ clock: Instant,
-        _ node: SimNode,
-        _ process: Process
-    ) {
-        if process.needsWholeTurn {
-            process.replica.endTurn(wallTime: time, monotonicTime: clock, into: &process.effects)
-            // A log that is ahead of the node's clock has a time of its own.
-            if process.replica.isLeader,
-                process.replica.time > max(process.clock.time, NodeClock.correctTime(at: now))
-            {
-                checkStamp(process.replica.time, of: node)
-            }
-        } else {
-            endShortTurn(node, process)
-        }
-        process.needsWholeTurn = false
-        process.clock.catchUp(to: process.replica.machine.time)
         if process.replica.machine.level > process.knownPeers.level {
             counts[.levelsRaised] += 1
             process.knownPeers.level = process.replica.machine.level
@@ -237,8 +211,8 @@ extension Simulator {
         }
         checkTurn(node, process)
         guard failure == nil else { return }
-        let effects = process.effects
-        process.effects = ReplicaEffects()
+        var effects = exchange(&process.effects, with: ReplicaEffects())
+        effects.send = exchange(&process.posted, with: [])
         process.clearSteps()
         // Both orders are legal: even seeds start the disk write before sending, odd seeds after.
         if let batch = effects.persist, options.seed % 2 == 0 {
@@ -271,9 +245,8 @@ extension Simulator {
     }
 
     /// The next tick would make up for skipped work, so only a trial on a copy can show it.
-    private func endShortTurn(_ node: SimNode, _ process: Process) {
+    private func checkShortTurn(_ node: SimNode, _ process: Process) {
         counts[.shortTurns] += 1
-        process.replica.endShortTurn { process.effects.send.append($0) }
         var (raft, skipped) = (process.replica.raft, Effects())
         raft.flush(into: &skipped)
         guard skipped.send.isEmpty, skipped.persist == nil, skipped.applyThrough == nil,

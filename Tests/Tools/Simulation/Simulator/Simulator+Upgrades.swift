@@ -7,9 +7,11 @@
 // The cluster level (`ClusterLevel`) is the version of the features that the group uses.
 
 import Bytes
+import NodeCore
 import PeerWire
 import RaftCore
 import Replica
+import Requests
 import StateMachine
 
 extension Simulator {
@@ -35,16 +37,18 @@ extension Simulator {
 
     /// Keeps the memory and the default application's share nearly full in every other run with an
     /// upgrade, so that writes wait while the level rises.
-    func limitMemory(of replica: inout Replica) {
+    func limitMemory(of process: Process) {
         guard options.faults.upgrade != nil, options.seed % 4 >= 2 else { return }
-        (replica.memoryLimit, replica.quotas) = (nil, [])
-        guard phase == .safety, replica.isLeader else { return }
-        replica.memoryLimit = MemoryLimit(bytes: replica.machine.memoryBytes + 16)
+        let isFull = phase == .safety && process.replica.isLeader
         var table = ApplicationTable()
-        let share = replica.machine.memoryBytes(of: table.scope(of: .default)) + 2_000
-        _ = try? table.apply(.set(.init(name: "default", memoryBytesMax: share)))
-        replica.quotas = table.quotas
-        if replica.quotas.isEmpty { fail("the application has no share") }
+        if isFull {
+            let share = process.replica.machine.memoryBytes(of: table.scope(of: .default)) + 2_000
+            _ = try? table.apply(.set(.init(name: "default", memoryBytesMax: share)))
+            if table.quotas.isEmpty { fail("the application has no share") }
+        }
+        process.view.applications = table
+        process.core.countQuotas(of: process.group)
+        process.core.limitMemory(to: isFull ? process.replica.machine.memoryBytes + 16 : 0)
     }
 
     /// Decodes a leader's new entries as the oldest release that may be a member would. Returns the

@@ -1,5 +1,5 @@
-// Simulates a whole cluster in one thread: nodes that run the server's own `Replica`, their disks
-// and clocks, the network between them, clients, and faults. Time is simulated: the next event is
+// Simulates a whole cluster in one thread: nodes that run the server's own core, their disks and
+// clocks, the network between them, clients, and faults. Time is simulated: the next event is
 // always the earliest one of a queue. All randomness comes from one seed, so every run can be
 // repeated.
 //
@@ -10,7 +10,7 @@
 //     settled  after an idle period all keys are read; then the history is checked
 //
 // This file holds the state and dispatches events. `+Nodes` starts, crashes and pauses processes,
-// `+Turns` models the server's reactor, and `+Storage` its disk thread. The other extensions add
+// `+Turns` runs their turns, and `+Storage` models the disk thread. The other extensions add
 // the network, clients, faults and checks.
 //
 // It must never: use randomness except from its streams, or depend on the order of a dictionary.
@@ -238,8 +238,8 @@ package struct RunResult: Sendable {
     package var nodes: Int
 }
 
-/// Runs a seed: first a `Cluster`, then a `Simulator`, and for every fourth a `SickCluster`.
-/// Calls `trace` with one line for each event.
+/// Runs a seed: first a `Cluster`, then a `Simulator`, and for every fourth a `SickCluster` or
+/// a `FullCluster`. Calls `trace` with one line for each event.
 package func simulate(
     _ options: Options,
     onlyRequests: Bool = false,
@@ -251,6 +251,11 @@ package func simulate(
     result.counts.add(requests.counts)
     if result.failure == nil, options.seed.isMultiple(of: 4) {
         result.failure = SickCluster(seed: options.seed).run()
+    }
+    if result.failure == nil, options.seed % 4 == 2 {
+        let full = FullCluster(seed: options.seed)
+        result.failure = full.run()
+        result.counts.add(full.counts)
     }
     result.fingerprint ^= requests.fingerprint
     return result

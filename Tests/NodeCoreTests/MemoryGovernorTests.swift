@@ -1,0 +1,95 @@
+// Tests the table of `MemoryGovernor`. All sizes are in MiB.
+
+import Replica
+import Testing
+
+@testable import NodeCore
+
+@Suite("The governor of memory")
+struct MemoryGovernorTests {
+    /// Its process may grow to 416 MiB, and its backlog to 51.
+    private func full(
+        resident: Int,
+        backlog: Int = 0,
+        clients: Int = 0,
+        limit: Int = 256,
+        host: Int = 8_192
+    ) -> MemoryGovernor {
+        var governor = MemoryGovernor(groupCount: 1, logFloor: 64 << 20)
+        var (use, reading) = (MemoryUse(), ProcessReading())
+        (use.data, use.backlog, use.freeable) = (256 << 20, backlog << 20, backlog << 20)
+        (reading.residentBytes, reading.hostBytes) = (resident << 20, host << 20)
+        governor.limit = limit << 20
+        governor.count(use, insteadOf: MemoryUse())
+        governor.clients.record(clients << 20, of: ClientID(reactor: 0, connection: 1))
+        governor.read(reading)
+        return governor
+    }
+
+    @Test("without a limit, only the clients are bounded")
+    func noLimit() {
+        let permissions = full(resident: 9_000, backlog: 900, limit: 0).permissions
+        #expect(permissions.groups == GroupPermissions())
+        #expect(permissions.clientBytes == 1 << 30)
+    }
+
+    @Test(
+        "a growing backlog stops large writes, then followers, and then small writes",
+        arguments: [
+            (30, true, .always, true), (40, false, .always, true), (55, false, .ifNeeded, true),
+            (70, false, .ifNeeded, false),
+        ] as [(Int, Bool, GroupPermissions.Appends, Bool)]
+    )
+    func backlog(bytes: Int, large: Bool, appends: GroupPermissions.Appends, small: Bool) {
+        let permissions = full(resident: 290 + bytes, backlog: bytes).permissions.groups
+        #expect((permissions.logBytes > 0) == large)
+        #expect(permissions.appends == appends)
+        #expect(permissions.isFreeing == !large)
+        #expect(permissions.allowsSmallWrites == small)
+    }
+
+    @Test("a full process halves the budget, but stops no small write, and no empty log")
+    func fullProcess() {
+        let permissions = full(resident: 450, backlog: 30).permissions.groups
+        #expect(permissions.logBytes < 0 && permissions.appends == .never)
+        #expect(permissions.allowsSmallWrites)
+        let empty = full(resident: 900).permissions.groups
+        #expect(empty.logBytes >> 20 == 19 && empty.appends == .always)
+    }
+
+    @Test(
+        "clients give way, and take no room from the writes of others",
+        arguments: [(380, 128), (416, 100), (436, 80), (480, 36)]
+    )
+    func clients(resident: Int, kept: Int) {
+        let permissions = full(resident: resident, backlog: 10, clients: 100).permissions
+        #expect(permissions.clientBytes >> 20 == kept)
+        #expect(permissions.slowsClients && permissions.groups.logBytes > 0)
+        #expect(full(resident: 900, clients: 100).permissions.clientBytes >> 20 == 32)
+    }
+
+    @Test("what was counted since the reading takes room too")
+    func growth() {
+        var governor = full(resident: 300)
+        governor.clients.record(50 << 20, of: ClientID(reactor: 0, connection: 2))
+        #expect(governor.permissions.groups.copiedBytes >> 20 == 66)
+    }
+
+    @Test("long work runs side by side only while the largest would still fit")
+    func longWork() {
+        var governor = full(resident: 290)
+        let works = [20, 20, 30].map { governor.beginLongWork(copying: $0 << 20) }
+        #expect(works.map(\.isSerial) == [false, true, true])
+        #expect(governor.permissions.groups.copiedBytes >> 20 == 76)
+        #expect(governor.allowsLongRead(copying: 70 << 20) && !governor.allowsLongRead(copying: nil))
+        for work in works { governor.end(work) }
+        #expect(governor.allowsLongRead(copying: nil))
+    }
+
+    @Test("a host with less memory than the manual asks for bounds the process")
+    func smallHost() {
+        #expect(full(resident: 300, limit: 1_024).permissions.groups.copiedBytes >> 20 == 1_499)
+        let small = full(resident: 300, limit: 1_024, host: 400).permissions.groups
+        #expect(small.copiedBytes >> 20 == 16 && small.logBytes >> 20 == 12)
+    }
+}
