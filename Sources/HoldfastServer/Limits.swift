@@ -16,9 +16,9 @@ enum Limits {
     static let turnPause = TimeAmount.microseconds(50)
     /// Maximum steps (parsing or starting a request) for one connection before the next is served:
     /// 200 busy clients delay a new client by a few milliseconds.
-    static let servingShare = 16
-    /// Maximum nanoseconds for the steps of one `servingShare`. The last step may overrun.
-    static let servingShareTime: UInt64 = 200_000
+    static let requestsInRow = 16
+    /// Maximum nanoseconds for the steps of one `requestsInRow`. The last step may overrun.
+    static let requestsInRowTime: UInt64 = 200_000
 
     /// Maximum subscriptions of a connection that end in the event loop, not on another thread.
     static let topicsPerStep = 64
@@ -126,7 +126,7 @@ enum Limits {
     static let sentinelPatternsMax = 8
     static let sentinelPatternBytesMax = 256
     /// Requests of one such connection that are answered in a row.
-    static let sentinelShare = 8
+    static let sentinelRequestsInRow = 8
     /// Maximum bytes of requests queued for forwarding. Beyond this, new requests are returned to
     /// the caller unsent.
     static let forwardedBytesMax = 16 * 1024 * 1024
@@ -152,7 +152,7 @@ enum Limits {
     static let defaultReactorsMax = 16
     /// File descriptors reserved for the node's own files, peer links and HTTP.
     static let filesReserved = 768
-    /// The share of `filesReserved` for HTTP connections.
+    /// The part of `filesReserved` for HTTP connections.
     static let filesReservedForHTTP = 384
     /// File descriptors that further HTTP connections leave free: enough for the RESP clients that
     /// connect before idle HTTP connections are closed for them, within a second.

@@ -1,8 +1,8 @@
 // Limits and timeouts of the disk thread, the snapshot thread and recovery.
 
 enum Limits {
-    /// Maximum payload bytes per log write; the last batch may exceed the limit. A full disk builds
-    /// up a backlog in every group, and each write must fit into the disk's reserve.
+    /// Maximum payload bytes per log write; the last batch may exceed the limit. A full disk lets
+    /// batches wait in every group, and each write must fit into the disk's reserve.
     static let storeBytesMax = 8 * 1024 * 1024
     /// Nanoseconds between checks of free space during writes. At 1 GB/s this is 10 MB, a third of
     /// the default reserve.

@@ -14,7 +14,7 @@ package enum Limits {
     /// A leader refuses new writes and session touches once its oldest proposal has waited a
     /// quarter of the commit timeout (`Tuning.pendingTicks`). Accepted writes then finish in time
     /// even if they arrive four times as fast as they commit.
-    static let backlogTimeoutDivisor = 4
+    static let slowCommitDivisor = 4
     /// Ticks after which a follower stops waiting for its leader's commit position, and redirects
     /// the reads. The gateway gives up after less than three.
     static let followerReadTicks = 2

@@ -2,7 +2,7 @@
 // requests that wait for them. An entry holds a batch of commands and the leader's timestamp.
 //
 // The replica works in turns: it takes a batch of inputs, then produces its `effects`, such as
-// answers to clients. Each turn has a budget of commands and of steps, so that a backlog does not
+// answers to clients. Each turn has a budget of commands and of steps, so that catching up does not
 // delay heartbeats. An expensive entry is split between turns; no snapshot is taken in between.
 //
 // Applying also detects replicas that have diverged. After every Nth entry, called a checkpoint,

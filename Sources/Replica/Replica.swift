@@ -91,7 +91,7 @@ package struct Replica: Sendable {
     package var suspectedEntry: LogPosition?
 
     /// Whether a leader refuses new entries because its proposals wait too long. Updated each tick.
-    var isCommitBacklogged = false
+    var areCommitsSlow = false
 
     let tuning: Tuning
     /// The highest cluster level (feature version) that this node supports.
@@ -264,7 +264,7 @@ package struct Replica: Sendable {
                 effects.dispute = index
             }
         }
-        checkBacklog()
+        checkCommits()
     }
 
     private mutating func setClock(_ now: Instant) {

@@ -152,7 +152,7 @@ package struct Tuning: Sendable {
     /// nodes; at least 2, because otherwise each comparison would cause the next one.
     package var fingerprintEntries = 4_096
     /// Maximum commands applied per turn, rounded up to a whole entry. Keeps a node from delaying
-    /// heartbeats while it catches up or works off a backlog after a slow write.
+    /// heartbeats while it catches up, for example after a slow write.
     package var appliedPerTurnMax = 4_096
     /// After so many `Steps` a turn applies no further command: about 5 ms.
     package var stepsPerTurnMax = 12 * 1024 * 1024

@@ -137,7 +137,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     private var hasCapacity: Bool {
         guard state.isBeforeLogin else {
             return pipeline.hasCapacity && (!isShortOfMemory || pipeline.isEmpty)
-                && (!pipeline.hasWriteBacklog || state.isFromNode)
+                && (!pipeline.hasManyWrites || state.isFromNode)
         }
         return pipeline.isEmpty && output.unconfirmedBytes == 0
             && output.queuedBytes < Limits.beforeLoginBytesMax
@@ -171,12 +171,12 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
 
     func serve(at start: Instant) -> Bool {
         var now = start
-        for _ in 0..<Limits.servingShare {
+        for _ in 0..<Limits.requestsInRow {
             guard phase != .closed, startNext() || parseNext(at: now) else { return endServing() }
             guard parser.bufferedBytes > 0 || pipeline.count > 1 else { continue }
             // A local command such as INFO can take as long as hundreds of other requests.
             now = MonotonicClock.now()
-            if now >= start.advanced(by: Limits.servingShareTime) { break }
+            if now >= start.advanced(by: Limits.requestsInRowTime) { break }
         }
         countMemory()
         return true
@@ -272,7 +272,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     func tick() {
         // What waits for the node must be checked again.
         if reactor.view.access.stage == .starting || hold != nil { serveLater() }
-        if output.hasBacklog { countMemory() }
+        if output.hasLargeReplies { countMemory() }
         guard isShortOfMemory else { return }
         if pipeline.running(pipeline.front) != nil {
             reactor.core.memory.largeRequests.extendTurn(of: id, at: reactor.ticks)
@@ -364,7 +364,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         if countedBytes > 0 || output.unsentBytes > 0 { countMemory() }
         // Unsent replies may have blocked requests. Resume them unless the socket is full.
         if pipeline.hasWaiting, channel.isWritable { serveLater() }
-        guard phase == .closing, pipeline.isEmpty, !output.hasBacklog else { return }
+        guard phase == .closing, pipeline.isEmpty, !output.hasLargeReplies else { return }
         // An empty write completes after all earlier writes; closing immediately would drop them.
         channel.writeAndFlush(ByteBuffer()).whenComplete { [channel] _ in
             channel.close(promise: nil)

@@ -1,5 +1,5 @@
 // Encodes a connection's replies, and passes them to its socket. `writer` has the newest bytes. If
-// large replies precede them, those are in `backlog`, and go out a slice at a time.
+// large replies precede them, those are in `unsent`, and go out a slice at a time.
 
 import Commands
 import HoldfastWire
@@ -11,7 +11,7 @@ final class ReplyOutput {
     private let client: ClientState
     private let node: NodeView
     private(set) var writer = ReplyWriter(buffer: ByteBuffer(), version: .two)
-    var backlog = ReplyBacklog()
+    var unsent = UnsentReplies()
     /// The bytes that the kernel may not have taken, and whose write will report its end.
     private(set) var unconfirmedBytes = 0
     /// Those since the last such write. A report costs too much to ask for with each reply.
@@ -22,14 +22,14 @@ final class ReplyOutput {
         self.node = node
     }
 
-    var hasBacklog: Bool { !backlog.isEmpty }
+    var hasLargeReplies: Bool { !unsent.isEmpty }
     var encodedBytes: Int { writer.buffer.readableBytes }
     /// The length of the replies and messages that the channel does not have yet.
-    var queuedBytes: Int { encodedBytes + backlog.wireBytes }
+    var queuedBytes: Int { encodedBytes + unsent.wireBytes }
     var unsentBytes: Int { queuedBytes + unconfirmedBytes }
     var heldBytes: Int {
         encodedBytes + unconfirmedBytes
-            + (backlog.wireBytes > 0 ? backlog.heldBytes(at: node.ticks) : 0)
+            + (unsent.wireBytes > 0 ? unsent.heldBytes(at: node.ticks) : 0)
     }
 
     func write(_ reply: RESPValue, from source: LargeReply.Source) {
@@ -40,7 +40,7 @@ final class ReplyOutput {
         guard let large = large(reply, as: [reply], from: source) else {
             return writer.value(reply)
         }
-        backlog.append(large, after: &writer.buffer)
+        unsent.append(large, after: &writer.buffer)
     }
 
     func write(_ session: SessionLookup, for request: ClientRequest) {
@@ -51,7 +51,7 @@ final class ReplyOutput {
     /// Appends several replies, which this node has made.
     func write(all replies: [RESPValue]) {
         if let large = large(.array(replies), as: replies, from: .copy) {
-            return backlog.append(large, after: &writer.buffer)
+            return unsent.append(large, after: &writer.buffer)
         }
         for reply in replies { write(reply, from: .copy) }
     }
@@ -67,15 +67,15 @@ final class ReplyOutput {
     func hold(_ reply: RESPValue, of sequence: UInt64, from source: LargeReply.Source) -> ByteBuffer
     {
         guard let large = large(reply, as: [reply], from: source) else { return encode(reply) }
-        backlog.hold(large, of: sequence)
+        unsent.hold(large, of: sequence)
         return ByteBuffer()
     }
 
     /// Appends a reply that has waited.
     func release(_ bytes: ByteBuffer, of sequence: UInt64) {
         writer.buffer.writeImmutableBuffer(bytes)
-        if let large = backlog.takeHeld(of: sequence) {
-            backlog.append(large, after: &writer.buffer)
+        if let large = unsent.takeHeld(of: sequence) {
+            unsent.append(large, after: &writer.buffer)
         }
     }
 
@@ -97,16 +97,16 @@ final class ReplyOutput {
     }
 
     func discard() {
-        backlog = ReplyBacklog()
+        unsent = UnsentReplies()
         writer.buffer = ByteBuffer()
     }
 
-    /// Sends the next slice of the backlog, if the last one is gone, and after it the newest bytes.
+    /// Sends the next slice of `unsent`, if the last one is gone, and after it the newest bytes.
     func send(to connection: ClientConnection) {
-        if hasBacklog, unconfirmedBytes == 0 {
-            send(backlog.takeSlice(bytesMax: Limits.sliceBytes, at: node.ticks), to: connection)
+        if hasLargeReplies, unconfirmedBytes == 0 {
+            send(unsent.takeSlice(bytesMax: Limits.sliceBytes, at: node.ticks), to: connection)
         }
-        guard !hasBacklog, encodedBytes > 0 else { return }
+        guard !hasLargeReplies, encodedBytes > 0 else { return }
         send(writer.buffer, to: connection)
         // Reuse only a small buffer, so that idle connections hold little memory.
         if writer.buffer.storageCapacity == Limits.replyBytesKept {
@@ -120,7 +120,7 @@ final class ReplyOutput {
         unwatchedBytes += bytes.readableBytes
         node.steps &+= bytes.readableBytes * Steps.requestByte
         // A client that has not logged in sends its next request only when its replies are gone.
-        guard client.isBeforeLogin || hasBacklog || unwatchedBytes >= Limits.uncountedBytes
+        guard client.isBeforeLogin || hasLargeReplies || unwatchedBytes >= Limits.uncountedBytes
         else { return connection.socket.writeAndFlush(NIOAny(bytes), promise: nil) }
         let count = unwatchedBytes
         unwatchedBytes = 0
@@ -128,7 +128,7 @@ final class ReplyOutput {
         let promise = connection.channel.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenSuccess {
             self.unconfirmedBytes -= count
-            if self.hasBacklog { connection.flushLater() }
+            if self.hasLargeReplies { connection.flushLater() }
             connection.serveLater()
         }
         connection.socket.writeAndFlush(NIOAny(bytes), promise: promise)

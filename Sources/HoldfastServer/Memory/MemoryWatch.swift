@@ -29,7 +29,7 @@ struct MemoryWatch: Sendable {
     }
 
     mutating func check(limit: Int, data: Int, resident: Int, at now: Instant, _ logger: Logger) {
-        // A machine reports somewhat less than its nominal size.
+        // A host reports somewhat less than its nominal size.
         let usable = hostBytes / 10 * 9
         let new = MemoryWarning.allCases.filter { warning in
             switch warning {

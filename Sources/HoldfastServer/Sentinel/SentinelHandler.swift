@@ -72,7 +72,7 @@ final class SentinelHandler: ChannelInboundHandler {
     private func serve() {
         guard let channel, channel.isWritable, !isScheduled else { return }
         defer { channel.flush() }
-        for _ in 0..<Limits.sentinelShare {
+        for _ in 0..<Limits.sentinelRequestsInRow {
             let request = waiting.take()
             switch request.map({ .request($0.frame) }) ?? parser.next() {
             case .request(let frame)?:

@@ -5,7 +5,8 @@
 // (`LogBudget`), then long work, and last the clients:
 //
 //     permission                 is given
-//     large writes               while the backlog is within its budget, which shrinks with `room`
+//     large writes               while the backlog is within its budget, which shrinks with
+//                                `room`, and within the `room` that long work leaves
 //     snapshots with pauses      while a quarter of that budget is free
 //     a follower's appends       until a quarter beyond it; if the majority needs them, while the
 //                                process is within its margin
@@ -24,7 +25,7 @@ package struct ProcessReading: Sendable {
     package var residentBytes = 0
     /// The part of that which the allocator keeps between the allocations.
     package var unusedBytes = 0
-    /// The memory of the machine, or the least limit of the process's control groups.
+    /// The memory of the host, or the least limit of the process's control groups.
     package var hostBytes = Int.max
     /// What the unfinished snapshots have yet to write.
     package var unwrittenBytes = 0
@@ -164,14 +165,15 @@ package struct MemoryGovernor: Sendable {
         let (logBytes, quarter) = (budget.room(backlog: use.backlog), budget.bytes / 4)
         let (isOverrun, isFreeable) = (logBytes < -quarter, use.freeable > quarter)
         let isBeyondMargin = roomForBacklog < -entriesInFlight && (isOverrun || isFreeable)
-        result.groups.logBytes = logBytes
+        result.groups.logBytes = promised > 0 ? min(logBytes, max(0, room - promised)) : logBytes
         result.hurriesSnapshots = logBytes < quarter
         result.groups.appends = isBeyondMargin ? .never : isOverrun ? .ifNeeded : .always
         result.groups.allowsSmallWrites =
-            logBytes + wholeBudget - budget.bytes >= -wholeBudget / 4 - entriesInFlight
+            logBytes + use.wanted + wholeBudget - budget.bytes >= -wholeBudget / 4 - entriesInFlight
         result.groups.copiedBytes = room - promised
         // With room in the budget, something else fills the process.
         result.groups.isFreeing = isFreeable && logBytes < 0
+        result.groups.followingBytes = entriesInFlight / 4
         let clientRoom = clients.bytes + room - promised - use.wanted
         result.clientBytes = min(clientBytesMax, max(clientBytesKept, clientRoom))
         // A snapshot may pin the old copies.

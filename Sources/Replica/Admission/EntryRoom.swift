@@ -16,6 +16,8 @@ struct EntryRoom: Sendable {
     private var quote: Quote?
     /// The tick at which the wait began, and the last at which snapshots could still make room.
     private var wait: (since: Int, lastFreeable: Int)?
+    /// The entries that a follower has taken since then.
+    private var followingBytes = 0
 
     var hasWaited: Bool { wait != nil }
     var wantedBytes: Int { hasWaited ? bytes : 0 }
@@ -42,6 +44,13 @@ struct EntryRoom: Sendable {
         self.wait = wait
         return tick - wait.lastFreeable >= Limits.shrinkingTicks
             || tick - wait.since >= Limits.entryRoomTicks
+    }
+
+    /// Returns whether later entries may join the log. No snapshot frees them before this one runs.
+    mutating func admits(following count: Int, _ permissions: GroupPermissions) -> Bool {
+        guard followingBytes < permissions.followingBytes else { return false }
+        if hasWaited { followingBytes += count }
+        return true
     }
 
     private mutating func price(

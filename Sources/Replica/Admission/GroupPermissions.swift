@@ -18,6 +18,8 @@ package struct GroupPermissions: Equatable, Sendable {
     package var copiedBytes = Int.max
     /// Whether snapshots are about to raise that.
     package var isFreeing = false
+    /// How much of the log may follow an entry that has to wait for that.
+    package var followingBytes = Int.max
 
     package init() {}
 }

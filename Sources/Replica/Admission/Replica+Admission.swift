@@ -55,7 +55,7 @@ extension Replica {
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             // With a limit on memory, a follower may only be waiting for its snapshot.
-            let isBehind = isApplyLagging || isCommitBacklogged && memoryLimit == nil
+            let isBehind = isApplyLagging || areCommitsSlow && memoryLimit == nil
             if isBehind || !proposals.enqueue(command, token, at: ticks) {
                 effects.answer(token, .overloaded)
             }
@@ -69,20 +69,20 @@ extension Replica {
     /// Whether too many committed entries are not applied yet. New writes would only wait.
     private var isApplyLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
 
-    /// Sets `isCommitBacklogged` if commits are so slow that a new proposal might time out. Without
+    /// Sets `areCommitsSlow` if commits are so slow that a new proposal might time out. Without
     /// this check, client retries would keep the queue full and no write would be answered in time.
     /// Proposals from earlier terms are ignored.
-    mutating func checkBacklog() {
+    mutating func checkCommits() {
         let oldest = raft.isLeader ? proposals.oldestTick(in: raft.term) : nil
-        isCommitBacklogged = oldest.map { $0 < ticks - backlogTicks } ?? false
+        areCommitsSlow = oldest.map { $0 < ticks - slowCommitTicks } ?? false
     }
 
-    var backlogTicks: Int { max(1, tuning.pendingTicks / Limits.backlogTimeoutDivisor) }
+    var slowCommitTicks: Int { max(1, tuning.pendingTicks / Limits.slowCommitDivisor) }
 
     /// The error for requests that need a log entry; `nil` if entries can be proposed.
     var proposalRefusal: Answer? {
         if space == .exhausted { return .noSpace }
-        return isCommitBacklogged ? .overloaded : nil
+        return areCommitsSlow ? .overloaded : nil
     }
 
     /// Whether a request would wait for a leader.

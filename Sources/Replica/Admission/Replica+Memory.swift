@@ -46,16 +46,21 @@ extension Replica {
 
     /// Whether this follower must treat a message as lost, because its snapshots are far behind.
     /// The leader sends the entries again, and meanwhile commits with the other nodes.
-    func hasNoRoom(for message: Message) -> Bool {
-        // A joining node can take no snapshot before the entry that adds it.
-        guard let appends = memoryLimit?.permissions.appends, appends != .always,
+    mutating func hasNoRoom(for message: Message) -> Bool {
+        guard let permissions = memoryLimit?.permissions,
             case .appendRequest(let append) = message.body,
+            permissions.appends != .always || currentEntry?.room.hasWaited == true,
+            // A joining node can take no snapshot before the entry that adds it.
             !raft.membership(at: raft.commit).members.isEmpty
         else { return false }
+        let bytes = append.entries.reduce(0) { $0 + $1.payloadBytes }
+        guard bytes > 0 else { return false }
         // This node finds out whether the others need it by pausing for two ticks in twenty.
         let isDispensable = append.commit > raft.log.last.index || ticks % 20 < 2
-        return (isDispensable || appends == .never)
-            && append.entries.contains { $0.payloadBytes > 0 }
+        if permissions.appends == .never || permissions.appends == .ifNeeded && isDispensable {
+            return true
+        }
+        return currentEntry?.room.admits(following: bytes, permissions) == false
     }
 
     private var reserved: Reservation {
@@ -77,11 +82,11 @@ extension Replica {
             space: space,
             node: node,
             permissions: memoryLimit?.permissions ?? GroupPermissions(),
-            isFollowerBehind: isCommitBacklogged && memoryLimit != nil,
+            isFollowerBehind: areCommitsSlow && memoryLimit != nil,
             reserved: reserved,
             tick: ticks,
-            overdueTick: ticks - backlogTicks,
-            expiredTick: ticks - max(tuning.parkingTicks, backlogTicks),
+            overdueTick: ticks - slowCommitTicks,
+            expiredTick: ticks - max(tuning.parkingTicks, slowCommitTicks),
             relieved: relief.relieved
         )
         var bytes = 0

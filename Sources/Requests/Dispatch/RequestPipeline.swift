@@ -84,7 +84,7 @@ package final class RequestPipeline {
     }
 
     /// Whether the client sends faster than its writes are committed.
-    package var hasWriteBacklog: Bool {
+    package var hasManyWrites: Bool {
         runningWrites > 0 && requestBytes >= Limits.bytesBehindWriteMax
     }
 

@@ -41,7 +41,7 @@ struct BusyReactorTests {
         reactor.turn()
         let most = try #require(connections.map(\.served).max())
         let least = try #require(connections.map(\.served).min())
-        #expect(most <= least + HoldfastServer.Limits.servingShare)
+        #expect(most <= least + HoldfastServer.Limits.requestsInRow)
         #expect(least < count)
         #expect(reactor.core.turns.isScheduled, "the rest would be forgotten")
 
@@ -49,7 +49,7 @@ struct BusyReactorTests {
         bench.connection.received(&bytes)
         while try Self.pongs(bench.channel) == 0 { reactor.turn() }
         #expect(
-            try #require(connections.map(\.served).max()) <= 2 * HoldfastServer.Limits.servingShare
+            try #require(connections.map(\.served).max()) <= 2 * HoldfastServer.Limits.requestsInRow
         )
 
         reactor.core.serveConnections(until: .distantFuture)

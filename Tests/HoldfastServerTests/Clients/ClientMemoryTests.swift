@@ -129,8 +129,8 @@ struct ClientMemoryTests {
         bench.complete(bench.target(0), with: reply)
         let counted = stride(from: 0, through: HoldfastServer.Limits.slowReplyTicks + 10, by: 10)
             .filter { tick in
-                _ = bench.connection.output.backlog.takeSlice(bytesMax: 100, at: tick)
-                return bench.connection.output.backlog.heldBytes(at: tick) > Self.value.count
+                _ = bench.connection.output.unsent.takeSlice(bytesMax: 100, at: tick)
+                return bench.connection.output.unsent.heldBytes(at: tick) > Self.value.count
             }
         #expect(counted == [HoldfastServer.Limits.slowReplyTicks + 10])
     }
@@ -179,7 +179,7 @@ struct ClientMemoryTests {
         }
         #expect(calls >= 100)
         #expect(subscribers.allSatisfy { $0.output.unsentBytes > Self.value.count })
-        let held = subscribers.map { $0.output.backlog.heldBytes(at: .max) }.reduce(0, +)
+        let held = subscribers.map { $0.output.unsent.heldBytes(at: .max) }.reduce(0, +)
         #expect(held < Self.value.count + 100 * 256)
     }
 }

@@ -54,7 +54,7 @@ final class LargeReply {
     }
 }
 
-struct ReplyBacklog {
+struct UnsentReplies {
     private enum Piece {
         case bytes(ByteBuffer)
         case large(LargeReply)
