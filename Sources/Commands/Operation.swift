@@ -134,10 +134,12 @@ extension Action {
         }
     }
 
-    /// Returns about the memory of a long read's reply; `nil` if it can be as large as any.
+    /// Returns about the memory that a long read copies; `nil` if that is too hard to find out.
     package func copiedBytes(in machine: StateMachine) -> Int? {
         switch self {
-        case .readKeys(let call): machine.keyspace.replyBytes(of: call)
+        case .readKeys: Steps.replyBytes(steps(in: machine))
+        case .readTransaction(let transaction):
+            machine.keyspace.steps(reading: transaction).map(Steps.replyBytes)
         case .read(_, .events): machine.eventBytes
         case .read(_, .sessions(let subject, let application)):
             machine.sessionCount(of: subject[...], in: application) * 2_048

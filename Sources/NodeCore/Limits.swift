@@ -30,8 +30,10 @@ enum Limits {
     static let longReadsMax = 4_096
     /// Ticks between long reads while the clients are short of memory.
     static let longReadPauseTicks = 5
-    /// Maximum ticks for which a long read waits for room in the memory.
+    /// Ticks for which a long read waits for room once snapshots can free no more.
     static let longReadRoomTicks = 20
+    /// A long read that fits passes at most so many that do not.
+    static let passedLongReadsMax = 64
     /// Ticks after which the turn of a large request passes to the next client, and if it runs.
     static let largeRequestTicks = 10
     static let busyLargeRequestTicks = 100

@@ -44,7 +44,6 @@ struct MemoryGovernorTests {
         let permissions = full(resident: 290 + bytes, backlog: bytes).permissions.groups
         #expect((permissions.logBytes > 0) == large)
         #expect(permissions.appends == appends)
-        #expect(permissions.isFreeing == !large)
         #expect(permissions.allowsSmallWrites == small)
     }
 
@@ -78,12 +77,24 @@ struct MemoryGovernorTests {
     @Test("long work runs side by side only while the largest would still fit")
     func longWork() {
         var governor = full(resident: 290)
-        let works = [20, 20, 30].map { governor.beginLongWork(copying: $0 << 20) }
-        #expect(works.map(\.isSerial) == [false, true, true])
-        #expect(governor.permissions.groups.copiedBytes >> 20 == 76)
-        #expect(governor.allowsLongRead(copying: 70 << 20) && !governor.allowsLongRead(copying: nil))
-        for work in works { governor.end(work) }
-        #expect(governor.allowsLongRead(copying: nil))
+        let waits = [20, 20, 30].map { governor.beginLongWork(copying: $0 << 20) }
+        #expect(waits == [false, true, true])
+        #expect(governor.permissions.readBytes >> 20 == 56)
+        for bytes in [20, 20, 30] { governor.endLongWork(copying: bytes << 20) }
+        #expect(governor.permissions.readBytes == .max)
+        #expect(full(resident: 900).permissions.readBytes >> 20 == 16)
+    }
+
+    @Test("a command that waits for room stops large writes, but no small ones")
+    func waitingCommand() {
+        var (governor, use) = (full(resident: 340, backlog: 30), MemoryUse())
+        use.wanted = 120 << 20
+        governor.count(use, insteadOf: MemoryUse())
+        let permissions = governor.permissions
+        #expect(permissions.groups.logBytes == 0 && permissions.groups.allowsSmallWrites)
+        #expect(permissions.groups.appends == .ifNeeded && permissions.groups.isFreeing)
+        #expect(permissions.hurriesSnapshots && permissions.clientBytes >> 20 == 32)
+        #expect(!full(resident: 340, backlog: 10).permissions.groups.isFreeing)
     }
 
     @Test("a host with less memory than the manual asks for bounds the process")

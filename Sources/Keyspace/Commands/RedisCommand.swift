@@ -130,10 +130,6 @@ extension Keyspace {
         return Forecast.price(of: call, in: self).steps
     }
 
-    package func replyBytes(of call: Call) -> Int {
-        min(Price.budget.reply, Forecast.price(of: call, in: self).reply)
-    }
-
     /// Runs any command. The limits of each command keep it within `Price.budget`.
     package mutating func apply(_ call: Call) -> RESPValue {
         records.steps &+= call.steps

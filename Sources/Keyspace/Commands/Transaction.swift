@@ -151,6 +151,12 @@ extension Keyspace {
         return looking > limit ? looking : max(least, steps(in: self))
     }
 
+    /// Returns `nil` if a look at all its keys would take too long for an event loop.
+    package func steps(reading transaction: Transaction) -> Int? {
+        guard transaction.pricingWeight * 4 * Steps.record <= Steps.readInTurn else { return nil }
+        return Forecast.price(of: transaction, in: self).steps
+    }
+
     /// Returns the error for a transaction whose writes exceed the budget; `nil` if they fit.
     package func refusal(of transaction: Transaction) -> ErrorReply? {
         priceOfWrites(in: transaction).refusal

@@ -8,8 +8,8 @@
 //     large writes               while the backlog is within its budget, which shrinks with
 //                                `room`, and within the `room` that long work leaves
 //     snapshots with pauses      while a quarter of that budget is free
-//     a follower's appends       until a quarter beyond it; if the majority needs them, while the
-//                                process is within its margin
+//     a follower's appends       until a quarter beyond it, unless a long command waits; if the
+//                                majority needs them, while the process is within its margin
 //     small writes               until a quarter beyond the budget, however little `room` there is
 //     a long command or read     if its copies fit the `room` that other long work leaves
 //     long work side by side     if the largest long work would still fit
@@ -39,6 +39,8 @@ package struct Permissions: Equatable, Sendable {
     package internal(set) var hurriesSnapshots = false
     /// How many bytes of records may move out of sparse pages.
     package internal(set) var movedBytes = 0
+    /// How much a long read may copy; `.max` if the largest fits.
+    package internal(set) var readBytes = Int.max
     /// What all clients may hold together.
     package internal(set) var clientBytes = 0
     /// Whether clients that hold much must wait.
@@ -46,12 +48,6 @@ package struct Permissions: Equatable, Sendable {
 }
 
 package struct MemoryGovernor: Sendable {
-    /// Work that copies much on another thread.
-    struct LongWork: Equatable, Sendable {
-        let bytes: Int
-        let isSerial: Bool
-    }
-
     /// `limits.max-memory`; 0 for none.
     package var limit = 0
     /// The sums over all groups.
@@ -60,7 +56,8 @@ package struct MemoryGovernor: Sendable {
     package private(set) var reading = ProcessReading()
     private var countedAtReading = 0
     private var budget: LogBudget?
-    private var longWork: [LongWork] = []
+    /// What the long work that has begun may copy.
+    private var promised = 0
     /// By group number.
     private var logs: [LogUse]
     /// The logs together may have this size before their cost decides on a snapshot.
@@ -89,8 +86,8 @@ package struct MemoryGovernor: Sendable {
     private var overhead: Int { 128 * mebibyte }
     /// For what arrives between two readings, and what is freed but has not left the process yet.
     private var margin: Int { 44 * mebibyte }
-    /// For the entries that other leaders have sent, and this node has not applied yet.
-    private var entriesInFlight: Int { 16 * mebibyte }
+    /// The part of that for entries on their way, and for reads that need not wait.
+    private var inFlight: Int { 16 * mebibyte }
     private var largestRead: Int { Price.budget.reply / (1 << 20) * mebibyte }
     /// The largest reply always fits, unless `room` is short.
     private var clientBytesMax: Int { limit == 0 ? 1_024 * mebibyte : max(128 * mebibyte, limit / 4) }
@@ -115,12 +112,6 @@ package struct MemoryGovernor: Sendable {
         return max((hostBytes(for: 0) - overhead) / 5 * 4 - data, 32 * mebibyte, data / 16)
     }
 
-    /// What long work may yet copy.
-    private var promised: Int {
-        longWork.reduce(0) { $0 + ($1.isSerial ? 0 : $1.bytes) }
-            + longWork.reduce(0) { max($0, $1.isSerial ? $1.bytes : 0) }
-    }
-
     // MARK: Inputs
 
     /// Called each tick, and after long work.
@@ -142,17 +133,14 @@ package struct MemoryGovernor: Sendable {
 
     mutating func record(_ log: LogUse, ofGroup number: Int) { logs[number] = log }
 
-    /// `bytes` is what the work may copy; `nil` if that is not known.
-    mutating func beginLongWork(copying bytes: Int?) -> LongWork {
-        let bytes = bytes ?? largestRead
-        let isSerial = permissions.groups.copiedBytes < bytes + largestRead
-        longWork.append(LongWork(bytes: bytes, isSerial: isSerial))
-        return longWork[longWork.count - 1]
+    /// `bytes` is what the work may copy; `nil` if that is not known. Returns whether it must wait
+    /// for other long work.
+    mutating func beginLongWork(copying bytes: Int?) -> Bool {
+        promised += bytes ?? largestRead
+        return permissions.groups.copiedBytes < largestRead
     }
 
-    mutating func end(_ work: LongWork) {
-        if let index = longWork.firstIndex(of: work) { longWork.remove(at: index) }
-    }
+    mutating func endLongWork(copying bytes: Int?) { promised -= bytes ?? largestRead }
 
     // MARK: Decisions
 
@@ -163,26 +151,23 @@ package struct MemoryGovernor: Sendable {
         result.movedBytes = fragments > 0 ? .max : 0
         guard limit > 0, let budget else { return result }
         let (logBytes, quarter) = (budget.room(backlog: use.backlog), budget.bytes / 4)
-        let (isOverrun, isFreeable) = (logBytes < -quarter, use.freeable > quarter)
-        let isBeyondMargin = roomForBacklog < -entriesInFlight && (isOverrun || isFreeable)
-        result.groups.logBytes = promised > 0 ? min(logBytes, max(0, room - promised)) : logBytes
-        result.hurriesSnapshots = logBytes < quarter
+        let (isOverrun, isFreeable) = (logBytes < -quarter || use.wanted > 0, use.freeable > quarter)
+        let isBeyondMargin = roomForBacklog < -inFlight && (isOverrun || isFreeable)
+        let longWork = promised + use.wanted
+        result.groups.logBytes = longWork > 0 ? min(logBytes, max(0, room - longWork)) : logBytes
+        result.hurriesSnapshots = result.groups.logBytes < quarter
         result.groups.appends = isBeyondMargin ? .never : isOverrun ? .ifNeeded : .always
         result.groups.allowsSmallWrites =
-            logBytes + use.wanted + wholeBudget - budget.bytes >= -wholeBudget / 4 - entriesInFlight
+            logBytes + wholeBudget - budget.bytes >= -wholeBudget / 4 - inFlight
         result.groups.copiedBytes = room - promised
-        // With room in the budget, something else fills the process.
-        result.groups.isFreeing = isFreeable && logBytes < 0
-        result.groups.followingBytes = entriesInFlight / 4
-        let clientRoom = clients.bytes + room - promised - use.wanted
+        result.groups.isFreeing = isFreeable
+        result.groups.followingBytes = inFlight / 4
+        if room - promised < largestRead { result.readBytes = max(room - promised, inFlight) }
+        let clientRoom = clients.bytes + room - longWork
         result.clientBytes = min(clientBytesMax, max(clientBytesKept, clientRoom))
         // A snapshot may pin the old copies.
         result.movedBytes = min(result.movedBytes, max(0, logBytes / 2))
         return result
-    }
-
-    func allowsLongRead(copying bytes: Int?) -> Bool {
-        permissions.groups.copiedBytes >= bytes ?? largestRead
     }
 
     /// The number of the group that should take a snapshot.

@@ -29,6 +29,8 @@ struct LongReads {
     fileprivate var waiting = CircularBuffer<Read>()
     fileprivate var isRunning = false
     fileprivate var lastEndTick = 0
+    /// The last tick at which snapshots were about to make room.
+    fileprivate var lastFreeingTick = 0
 }
 
 extension ReactorCore {
@@ -69,11 +71,7 @@ extension ReactorCore {
         // Give the clients time to take the replies that are waiting.
         guard !memory.permissions.slowsClients || ticks - memory.longReads.lastEndTick >= Limits.longReadPauseTicks
         else { return }
-        while !memory.longReads.isRunning, !isStopped, let read = memory.longReads.waiting.first {
-            let isDue = ticks - read.tick >= min(Limits.longReadRoomTicks, timeouts.parking)
-            let fits = shared.memory.withLockedValue { $0.allowsLongRead(copying: read.copiedBytes) }
-            guard isDue || fits else { return }
-            memory.longReads.waiting.removeFirst()
+        while !memory.longReads.isRunning, !isStopped, let read = takeLongRead() {
             let isGone = read.target.reactor == index && view.clients[read.target.connection] == nil
             guard !isGone, let work = read.start() else { continue }
             memory.longReads.isRunning = true
@@ -86,15 +84,30 @@ extension ReactorCore {
         }
     }
 
+    /// Removes the first read that fits, or for which no snapshot will make room. A read that
+    /// waits does not stop the writes, so it may find no room in time.
+    private func takeLongRead() -> LongReads.Read? {
+        guard !memory.longReads.waiting.isEmpty else { return nil }
+        let permissions = shared.memory.withLockedValue(\.permissions)
+        if permissions.groups.isFreeing { memory.longReads.lastFreeingTick = ticks }
+        let since = memory.longReads.lastFreeingTick
+        let first = memory.longReads.waiting.indices.prefix(Limits.passedLongReadsMax).first {
+            let read = memory.longReads.waiting[$0]
+            return read.copiedBytes ?? .max <= permissions.readBytes
+                || ticks - max(read.tick, since) >= min(Limits.longReadRoomTicks, timeouts.parking)
+        }
+        return first.map { memory.longReads.waiting.remove(at: $0) }
+    }
+
     private func runLong<Value: Sendable>(
         _ work: @escaping @Sendable () -> Value,
         copying bytes: Int?,
         then finish: @escaping (Value) -> Void
     ) {
-        let permit = shared.memory.withLockedValue { $0.beginLongWork(copying: bytes) }
-        host.runInBackground(work, serially: permit.isSerial) { [self] in
+        let isSerial = shared.memory.withLockedValue { $0.beginLongWork(copying: bytes) }
+        host.runInBackground(work, serially: isSerial) { [self] in
             readProcess()
-            shared.memory.withLockedValue { $0.end(permit) }
+            shared.memory.withLockedValue { $0.endLongWork(copying: bytes) }
             finish($0)
         }
     }

@@ -3,7 +3,7 @@
 // node has a backlog of its own.
 //
 // The entry waits before it begins, so that its group can take a snapshot too. Meanwhile its copies
-// count as backlog, so that other groups do not take the room that the snapshots free.
+// count as wanted, so that other groups do not take the room that the snapshots free.
 
 import Keyspace
 import StateMachine

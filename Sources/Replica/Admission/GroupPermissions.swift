@@ -28,7 +28,7 @@ package struct GroupPermissions: Equatable, Sendable {
 package struct MemoryUse: Equatable, Sendable {
     /// The state, and what the proposed writes have reserved.
     package var data = 0
-    /// The log and the values that a snapshot pins, with what is reserved and `wanted`.
+    /// The log and the values that a snapshot pins, with what the proposed writes reserve.
     package var backlog = 0
     /// The part of the backlog that snapshots can free now.
     package var freeable = 0

@@ -25,7 +25,7 @@ extension Replica {
         use.data = (releasedBytes ?? machine.memoryBytes) + reserved.bytes
         use.freeable = snapshots.heldLogBytes(at: applied) + machine.keyspace.records.pinned.bytes
         use.wanted = currentEntry?.room.wantedBytes ?? 0
-        use.backlog = use.freeable + reserved.backlog + use.wanted
+        use.backlog = use.freeable + reserved.backlog
         return use
     }
 

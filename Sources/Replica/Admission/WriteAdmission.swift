@@ -245,7 +245,7 @@ struct WriteAdmission: Sendable {
         isLong: Bool,
         _ machine: borrowing StateMachine
     ) -> Int? {
-        weight += transaction.pricingWeight
+        weight += min(transaction.pricingWeight, Limits.pricedWeightPerTurn)
         if isLong {
             if longQuote == nil { longQuote = Quote(transaction, in: machine.keyspace) }
             guard longQuote?.isSettled == true, let quote = longQuote.take() else {

@@ -66,7 +66,7 @@ struct EntryRoomTests {
         group.settle()
         // The follower learns of the commit with the next heartbeat.
         for _ in 0..<10 where !group[follower].isSlowed { pass(ticks: 1) }
-        #expect(group[follower].memoryUse.backlog > 30 * Self.length)
+        #expect(group[follower].memoryUse.wanted > 30 * Self.length)
         group.turn(follower) { replica, _ in replica.shrinkLog() }
         pass(ticks: 20)
         #expect(appended(at: leader) == 30 && appended(at: follower) == 0)
@@ -85,7 +85,24 @@ struct EntryRoomTests {
         pass(ticks: 6)
         group.rest()
         #expect(appended(at: follower) == 30 && !group[follower].isSlowed)
-        #expect(group[follower].memoryUse.backlog == group[follower].memoryUse.freeable)
+        #expect(group[follower].memoryUse.wanted == 0)
+        expectEqualMachines(&group)
+    }
+
+    @Test("a follower takes only a few entries behind one that waits")
+    mutating func following() throws {
+        var limit = Self.short
+        limit.permissions.followingBytes = 2_500
+        set(limit, at: follower)
+        _ = group.submit(.write(try appends()), at: leader)
+        for _ in 0..<10 where !group[follower].isSlowed { pass(ticks: 1) }
+        let waiting = group[follower].raft.log.last.index
+        for number in 0..<8 {
+            group.write(store("\(number)", String(repeating: "v", count: 1_000)), at: leader)
+        }
+        #expect(group[follower].raft.log.last.index.distance(from: waiting) == 3)
+        set(MemoryLimit(bytes: 1 << 30), at: follower)
+        group.rest()
         expectEqualMachines(&group)
     }
 

@@ -27,6 +27,7 @@ class BareNode: SimulatedReactor {
         _ disks: [PlainDisk],
         in cluster: BareCluster,
         stepsPerCommandMax: Int? = nil,
+        limits: RaftCore.Limits = .init(),
         governor: MemoryGovernor? = nil
     ) {
         (self.cluster, self.disks) = (cluster, disks)
@@ -38,7 +39,8 @@ class BareNode: SimulatedReactor {
                 configuration: .init(
                     id: id,
                     seed: cluster.random.next(),
-                    diskStallTicks: timeouts.diskStall
+                    diskStallTicks: timeouts.diskStall,
+                    limits: limits
                 ),
                 hardState: disk.hardState,
                 snapshot: SnapshotMark(position: .origin, membership: .init(voters: cluster.ids)),

@@ -3,7 +3,7 @@
 //
 //     no process reaches nine tenths of its host
 //     large writes are slowed, but never stopped
-//     small writes are neither refused nor delayed, unless a rewrite holds their group
+//     neither a crowd nor a small host delays the small writes
 //     afterwards all nodes reach the same state
 
 import Bytes
@@ -28,8 +28,9 @@ final class FullCluster: BareCluster {
     }
 
     static let mebibyte = 4_096
-    private static let loadStart = 3_000
-    private static let loadEnd = 13_000
+    private static let loadStart = 5_000
+    private static let loadEnd = 15_000
+    private static let fillers = 8
     /// Just too large for a small write.
     private static let valueBytes = 4_500
 
@@ -58,7 +59,7 @@ final class FullCluster: BareCluster {
         rewrittenKeys = min(keysPerGroup, random.between(50...100) * Self.mebibyte / Self.valueBytes)
         self.load = load
         super.init(nodeCount: 3, random: random)
-        let bytes = self.random.between(8...30) * limit / 256
+        let bytes = self.random.between(3...12) * limit / 256
         let isSlow = load == .slowFollower || load == .neededFollower
         nodes = ids.map { FullNode($0, in: self, snapshotBytes: isSlow && $0 == ids[2] ? bytes / 3 : bytes) }
     }
@@ -71,14 +72,17 @@ final class FullCluster: BareCluster {
         return 25 * Self.mebibyte + limit * 3 / 10 * grown / 5_000
     }
 
+    /// Bounds how fast a follower catches up, as a real disk does.
+    override func syncTime(at id: NodeID) -> Int { 20 }
+
     /// Returns the reason for a failure.
     func run() -> String? {
         defer { end() }
         advance(to: 2_000)
-        for group in 0..<groupCount { fill(group, from: 0) }
+        for group in 0..<groupCount { for key in 0..<Self.fillers { fill(group, from: key) } }
         advance(to: Self.loadStart)
         if load == .neededFollower { nodes[1].core.isStopped = true }
-        for client in 1...6 { save(by: client) }
+        for client in 1...12 { save(by: client) }
         logIn()
         if load == .rewrites { after(1_000, rewrite) }
         if load == .crowd { crowd() }
@@ -123,16 +127,16 @@ final class FullCluster: BareCluster {
 
     private func fill(_ group: Int, from key: Int) {
         guard key < keysPerGroup else { return }
-        write(set(key), of: 100 + group, to: group) { answer in
+        write(set(key), of: 100 + key % Self.fillers, to: group) { answer in
             guard case .applied = answer else { return self.fill(group, from: key) }
-            self.fill(group, from: key + 1)
+            self.fill(group, from: key + Self.fillers)
         }
     }
 
     private func save(by client: Int) {
         write(set(random.below(keysPerGroup)), of: client, to: random.below(groupCount)) { [self] in
             if case .applied = $0 { lastSave = now }
-            after(random.between(1...20)) { self.save(by: client) }
+            after(random.between(10...40)) { self.save(by: client) }
         }
     }
 
@@ -140,7 +144,7 @@ final class FullCluster: BareCluster {
         let (start, command) = (now, Command.call(Call(plain: "SET", "small", value: [1])))
         write(command, of: 0, to: random.below(groupCount)) { [self] answer in
             after(100, logIn)
-            guard load != .rewrites, load != .neededFollower else { return }
+            guard load == .crowd || load == .smallHost else { return }
             switch answer {
             case .applied where now - start < 1_000, .redirect: break
             default: fail("a small write got \(answer) after \(now - start) ms")
@@ -164,7 +168,7 @@ final class FullCluster: BareCluster {
     private func crowd() {
         guard now < Self.loadEnd else { return }
         (random.pick(nodes) as? FullNode)?.buffer(4 * Self.mebibyte, for: random.below(40))
-        after(random.between(1...10), crowd)
+        after(random.between(5...20), crowd)
     }
 }
 

@@ -25,11 +25,15 @@ final class FullNode: BareNode {
     init(_ id: NodeID, in full: FullCluster, snapshotBytes: Int) {
         (self.full, self.snapshotBytes) = (full, snapshotBytes)
         let mebibyte = FullCluster.mebibyte
+        var limits = RaftCore.Limits()
+        (limits.trailingBytesMax, limits.inflightBytesMax) = (mebibyte, 8 * mebibyte)
+        limits.appendBytesMax = mebibyte / 2
         super.init(
             id,
             Array(repeating: PlainDisk(), count: full.groupCount),
             in: full,
             stepsPerCommandMax: 32 * mebibyte,
+            limits: limits,
             governor: MemoryGovernor(
                 groupCount: full.groupCount,
                 logFloor: 64 * mebibyte,
