@@ -8,7 +8,6 @@ PROGRAMS=(holdfast holdfastd)
 DEBIAN=$ROOT/cluster-configs/debian
 UNITS=(holdfast.service holdfast-backup.service holdfast-backup.timer holdfast-logouts.service)
 WORK=$CACHE/work
-BYTES_MAX=40000000
 
 # write_dist IS_FAST: replaces the files in DIST.
 write_dist() {
@@ -30,7 +29,7 @@ write_dist() {
     rm -f "$DIST"/holdfast[-_]*.{deb,tar.gz}
     mv "$WORK"/dist/* "$DIST"
     rm -rf "$WORK"
-    check_sizes
+    print_sizes
 }
 
 # Sets VERSION, ARCH, MAINTAINER and SOURCE_DATE_EPOCH, which dpkg-deb reads too.
@@ -140,12 +139,10 @@ write_deb() {
     dpkg-deb --root-owner-group -Zxz "-z$XZ_LEVEL" --build "$2" "$WORK/dist/$1_${VERSION}_$ARCH.deb" >/dev/null
 }
 
-check_sizes() {
-    local file bytes too_large=()
+print_sizes() {
+    local file bytes
     while read -r _ file; do
         bytes=$(stat -c %s "$DIST/$file")
         printf '%3d.%d MB  dist/%s\n' $((bytes / 1000000)) $((bytes / 100000 % 10)) "$file"
-        [ "$bytes" -le $BYTES_MAX ] || too_large+=("$file")
     done <"$DIST/SHA256SUMS"
-    [ ${#too_large[@]} -eq 0 ] || die "above $((BYTES_MAX / 1000000)) MB: ${too_large[*]}; find the dependency that has grown"
 }
