@@ -82,9 +82,11 @@ enum Limits {
     /// Maximum sources of scripts that a node remembers, and their size together.
     static let cachedScriptsMax = 1_024
     static let cachedScriptBytesMax = 8 * 1024 * 1024
-    /// Maximum channels and patterns with subscribers at a node.
+    /// Maximum channels and patterns with subscribers at a node, for each application. The limit on
+    /// the memory of clients bounds their sum.
     static let topicsMax = 100_000
-    /// Maximum patterns among them. Each message is matched against all.
+    /// Maximum patterns among them. A message is matched against all of its application. Each takes
+    /// 2 to 10 KiB, however many clients subscribe to it.
     static let patternsMax = 256
     /// Maximum bytes of messages that wait for one subscriber, which is closed beyond: four of the
     /// largest, or the events of 100,000 keys.

@@ -14,65 +14,29 @@ import Replica
 import Requests
 import StateMachine
 
-/// A message on its way to the subscribers of one reactor.
-struct Delivery: Sendable {
-    let publication: Publication
-    /// The subscriptions that remain; `nil` until they are looked up.
-    fileprivate var audiences: [Audience]?
-    fileprivate var queuedAtTick = 0
-    fileprivate var byteCount: Int { publication.channel.count + publication.message.count }
-
-    init(_ publication: Publication, to audiences: [Audience]? = nil) {
-        self.publication = publication
-        self.audiences = audiences
-    }
-}
-
-/// The messages that a reactor has yet to deliver.
-struct DeliveryQueue {
-    fileprivate var deliveries = CircularBuffer<Delivery>()
-    fileprivate var bytes = 0
-    /// The subscribers of the first delivery's last audience that have not been served.
-    fileprivate var rest: Set<ClientID>.Iterator?
-    /// The messages for other reactors, by their index.
-    fileprivate var outgoing: [Int: [Delivery]] = [:]
-
-    var isEmpty: Bool { deliveries.isEmpty }
-
-    var length: QueueLength {
-        guard !isEmpty else { return .empty }
-        return deliveries.count > Limits.queuedPublicationsMax / 4
-            || bytes > Limits.queuedMessageBytesMax / 4 ? .long : .short
-    }
-}
-
 extension Reactor {
     /// Queues the messages of a group's turn.
     func collectPublications(of group: LocalGroup) {
         guard !isPlaced || group.id.rawValue == 0 else { return }
         if group.effects.hasSkippedEntries { closeSubscribers("a snapshot has replaced entries") }
-        for publication in group.effects.publications { queue(Delivery(publication)) }
+        for publication in group.effects.publications {
+            let owner = view.applications.owner(ofDatabase: publication.database)
+            queue(Delivery(publication, in: owner))
+        }
     }
 
     func queue(_ delivery: Delivery) {
-        var delivery = delivery
-        delivery.queuedAtTick = ticks
-        messages.deliveries.append(delivery)
-        messages.bytes += delivery.byteCount
+        messages.append(delivery, at: ticks)
         scheduleTurn()
         enforceMessageLimits()
     }
 
     /// Also called each tick.
     func enforceMessageLimits() {
-        guard let oldest = messages.deliveries.first,
-            (ticks - oldest.queuedAtTick) * node.configuration.timing.tick
-                > Limits.messageDelayMilliseconds
-                || messages.deliveries.count > Limits.queuedPublicationsMax
-                || messages.bytes > Limits.queuedMessageBytesMax
-        else { return }
-        messages = DeliveryQueue()
-        closeSubscribers("messages arrive faster than this node delivers them")
+        let delayTicks = Limits.messageDelayMilliseconds / node.configuration.timing.tick
+        while let application = messages.dropExcess(lateBefore: ticks - delayTicks) {
+            closeSubscribers("messages arrive faster than this node delivers them", of: application)
+        }
     }
 
     var publishesSince: MachineTime? {
@@ -91,15 +55,15 @@ extension Reactor {
 
     /// Delivers until `end`, and at least to one subscriber. There must be a message.
     func deliverMessages(until end: Instant) {
+        defer { messages.rotate() }
         repeat {
-            let first = messages.deliveries.startIndex
-            let publication = messages.deliveries[first].publication
-            guard let audiences = messages.deliveries[first].audiences else {
-                messages.deliveries[first].audiences = findAudiences(of: publication)
+            let (publication, owner) = (messages.first.publication, messages.first.application)
+            guard let audiences = messages.first.audiences else {
+                messages.first.audiences = findAudiences(of: publication, in: owner)
                 continue
             }
             guard let audience = audiences.last else {
-                messages.bytes -= messages.deliveries.removeFirst().byteCount
+                messages.removeFirst()
                 continue
             }
             var rest = messages.rest.take() ?? audience.clients.makeIterator()
@@ -111,13 +75,12 @@ extension Reactor {
                 )
                 guard MonotonicClock.now() < end else { return messages.rest = rest }
             }
-            messages.deliveries[first].audiences?.removeLast()
+            messages.first.audiences?.removeLast()
         } while !messages.isEmpty && MonotonicClock.now() < end
     }
 
     /// Returns the subscriptions that match, and passes the message to the other reactors in them.
-    private func findAudiences(of publication: Publication) -> [Audience] {
-        let owner = view.applications.owner(ofDatabase: publication.database)
+    private func findAudiences(of publication: Publication, in owner: ApplicationID) -> [Audience] {
         let found = node.subscribers.withLockedValue {
             $0.audiences(of: publication.channel, in: owner)
         }
@@ -127,18 +90,21 @@ extension Reactor {
             guard found.contains(where: { $0.clients.contains { $0.reactor == other } }) else {
                 continue
             }
-            messages.outgoing[other, default: []].append(Delivery(publication, to: audiences))
+            messages.outgoing[other, default: []].append(
+                Delivery(publication, in: owner, to: audiences)
+            )
         }
         return audiences
     }
 
-    /// Closes the connections of all subscribers, who would otherwise miss messages unawares.
-    func closeSubscribers(_ reason: String) {
+    /// Closes the subscribers of one application, or of all, who would otherwise miss messages.
+    func closeSubscribers(_ reason: String, of application: ApplicationID? = nil) {
         guard node.subscribers.withLockedValue({ !$0.isEmpty }) else { return }
         for other in reactors {
             other.loop.execute {
                 let open = other.connections.values.filter {
                     $0.subscriptions.count > 0 && $0.isOpen
+                        && (application == nil || $0.state.application == application)
                 }
                 guard !open.isEmpty else { return }
                 other.node.logger.warning(

@@ -88,7 +88,8 @@ struct Subscriber {
                     return [
                         .error(
                             "ERR a node has at most \(Limits.topicsMax) channels and "
-                                + "\(Limits.patternsMax) patterns with subscribers"
+                                + "\(Limits.patternsMax) patterns with subscribers for each "
+                                + "application"
                         )
                     ]
                 }
@@ -132,8 +133,7 @@ struct Subscriber {
             }
             readLater(request, counts)
         case .countPatterns:
-            let patterns = subscribers.withLockedValue(\.patterns.keys)
-            return .number(patterns.count { $0.application == application })
+            return .number(subscribers.withLockedValue { $0.patternCount(in: application) })
         }
         return nil
     }

@@ -39,48 +39,72 @@ struct Audience: Sendable {
     let clients: Set<ClientID>
 }
 
-/// The subscribers of all reactors.
+/// The subscribers of all reactors. Each application has its own table, with its own limits, so its
+/// subscriptions neither take the place of another's nor slow down another's messages.
 struct Subscribers: Sendable {
-    private var clients: [Topic: Set<ClientID>] = [:]
-    private(set) var patterns: [Topic: GlobPattern] = [:]
+    private struct Table: Sendable {
+        var clients: [Topic: Set<ClientID>] = [:]
+        var patterns: [Topic: GlobPattern] = [:]
 
-    var isEmpty: Bool { clients.isEmpty }
+        mutating func add(_ client: ClientID, to topics: [Topic]) -> Bool {
+            let new = Set(topics.filter { clients[$0] == nil })
+            guard clients.count + new.count <= Limits.topicsMax,
+                patterns.count + new.count(where: \.isPattern) <= Limits.patternsMax
+            else { return false }
+            for topic in new where topic.isPattern { patterns[topic] = GlobPattern(topic.name) }
+            for topic in topics { clients[topic, default: []].insert(client) }
+            return true
+        }
 
-    subscript(topic: Topic) -> Set<ClientID> { clients[topic] ?? [] }
+        mutating func remove(_ client: ClientID, from topic: Topic) {
+            clients[topic]?.remove(client)
+            guard clients[topic]?.isEmpty == true else { return }
+            clients[topic] = nil
+            if topic.isPattern { patterns[topic] = nil }
+        }
+    }
+
+    /// Has no empty table.
+    private var tables: [ApplicationID: Table] = [:]
+
+    var isEmpty: Bool { tables.isEmpty }
+
+    subscript(topic: Topic) -> Set<ClientID> { tables[topic.application]?.clients[topic] ?? [] }
+
+    func patternCount(in application: ApplicationID) -> Int {
+        tables[application]?.patterns.count ?? 0
+    }
 
     func channels(matching pattern: GlobPattern?, in application: ApplicationID) -> [[UInt8]] {
-        clients.keys.filter {
-            !$0.isPattern && $0.application == application
-                && pattern?.matches($0.name[...]) != false
+        tables[application, default: Table()].clients.keys.filter {
+            !$0.isPattern && pattern?.matches($0.name[...]) != false
         }.map(\.name)
     }
 
-    /// Returns `false`, and adds none, if the node would have too many channels or patterns.
+    /// Adds a client to topics of one application. Returns `false`, and adds none, if the
+    /// application would have too many channels or patterns.
     mutating func add(_ client: ClientID, to topics: [Topic]) -> Bool {
-        let new = Set(topics.filter { clients[$0] == nil })
-        guard clients.count + new.count <= Limits.topicsMax,
-            patterns.count + new.count(where: \.isPattern) <= Limits.patternsMax
-        else { return false }
-        for topic in new where topic.isPattern { patterns[topic] = GlobPattern(topic.name) }
-        for topic in topics { clients[topic, default: []].insert(client) }
-        return true
+        guard let application = topics.first?.application else { return true }
+        defer { dropIfEmpty(application) }
+        return tables[application, default: Table()].add(client, to: topics)
     }
 
     mutating func remove(_ client: ClientID, from topic: Topic) {
-        clients[topic]?.remove(client)
-        guard clients[topic]?.isEmpty == true else { return }
-        clients[topic] = nil
-        if topic.isPattern { patterns[topic] = nil }
+        tables[topic.application]?.remove(client, from: topic)
+        dropIfEmpty(topic.application)
+    }
+
+    private mutating func dropIfEmpty(_ application: ApplicationID) {
+        if tables[application]?.clients.isEmpty == true { tables[application] = nil }
     }
 
     /// Returns the subscriptions that match a channel.
     func audiences(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> [Audience] {
-        let matching = patterns.filter {
-            $0.key.application == application && $0.value.matches(channel)
-        }.keys
+        guard let table = tables[application] else { return [] }
+        let matching = table.patterns.filter { $0.value.matches(channel) }.keys
         return ([Topic(name: Array(channel), isPattern: false, in: application)] + matching)
             .compactMap { topic in
-                clients[topic].map { Audience(topic: topic, clients: $0) }
+                table.clients[topic].map { Audience(topic: topic, clients: $0) }
             }
     }
 }
