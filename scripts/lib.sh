@@ -215,7 +215,7 @@ test_program() {
 # released_programs: prints the directory with the holdfastd of the last release, or of the commit HOLDFAST_RELEASE:
 # HOLDFAST_RELEASED_BIN, or one in .build-released, where it is built from git once. Fails if there is none.
 released_programs() {
-    local commit=${HOLDFAST_RELEASE:-4c836fb}
+    local commit=${HOLDFAST_RELEASE:-61faa5b}
     local tree=${HOLDFAST_RELEASED_BIN:-$ROOT/.build-released/$commit}
     if [ ! -x "$tree/holdfastd" ]; then
         [ -z "${HOLDFAST_RELEASED_BIN:-}" ] || { say "HOLDFAST_RELEASED_BIN=$tree has no holdfastd"; return 1; }

@@ -28,6 +28,7 @@ struct ReleasedDataTests {
         Commit(name: "dde46be", level: .first), Commit(name: "e5f5478", level: .second),
         Commit(name: "e0f48ce", level: .third, nodeCount: 4, settings: placed),
         Commit(name: "4c836fb", level: .fourth, nodeCount: 4, settings: placed),
+        Commit(name: "61faa5b", level: .fifth, nodeCount: 4, settings: placed),
     ]
 
     private static let placed = ["replicas: 3", "database-0: together"]
@@ -96,6 +97,8 @@ struct ReleasedDataTests {
         var phones: [Phone]?
         /// `nil` below level 4.
         var steps: [ReleasedStep]?
+        /// Further steps for each way to open the data; `nil` below level 5.
+        var only: [String: [ReleasedStep]]?
     }
 
     /// The unpacked files of a commit.
@@ -154,7 +157,7 @@ struct ReleasedDataTests {
             try await expect(release, in: cluster)
             try await finalize(cluster, release, from: commit.level)
             try await expect(release, in: cluster)
-            try takeSteps(release, in: cluster)
+            try takeSteps(release, "in place", in: cluster)
             try refreshPhones(release, in: cluster)
         }
     }
@@ -263,7 +266,7 @@ struct ReleasedDataTests {
             }
             try await cluster.waitUntilReady()
             try await expect(release, in: cluster)
-            try takeSteps(release, in: cluster)
+            try takeSteps(release, "restored", in: cluster)
             try refreshPhones(release, in: cluster)
         }
     }
@@ -305,7 +308,7 @@ struct ReleasedDataTests {
         guard case .array(let items) = policies else {
             throw ProcessFailure(description: "\(policies)")
         }
-        #expect(items.map { ReplyFields($0).text("name") } == expected.policies)
+        #expect(items.map { ReplyFields($0).text("name") } == expected.policies.sorted())
     }
 
     /// Checks the databases, hashes, sets, deadlines and scripts.
@@ -333,9 +336,11 @@ struct ReleasedDataTests {
     }
 
     /// Checks applications, rules, lists, places, devices and proofs. This changes the data.
-    private func takeSteps(_ release: Release, in cluster: TestCluster) throws {
+    private func takeSteps(_ release: Release, _ way: String, in cluster: TestCluster) throws {
+        var steps = release.expected.steps ?? []
+        if let only = release.expected.only { steps += try #require(only[way]) }
         var clients: [String: RawClient] = [:]
-        for step in release.expected.steps ?? [] {
+        for step in steps {
             let client = try clients[step.user] ?? connect(step.user, release, cluster)
             clients[step.user] = client
             try step.check(on: client)

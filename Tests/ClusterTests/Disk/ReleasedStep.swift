@@ -55,6 +55,6 @@ struct ReleasedStep: Decodable {
         for case .text(let argument) in send { command.append(argument) }
         client.send(command: command)
         let reply = try client.nestedReply()
-        #expect(has.matches(reply), "\(user): \(command)")
+        #expect(has.matches(reply), "\(user): \(command) got \(reply.texts)")
     }
 }
