@@ -1,17 +1,24 @@
 """Judges what the clients of healthy nodes notice during a fault."""
 import contextlib
 import functools
+import os
+import pathlib
+import statistics
 import threading
 import time
 import uuid
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 from common import STANDALONE_PORT, Part, Unfit
 from node import Node
 from resp import Connection, fields
 
+# On an idle host, a longer request is slow.
 SLOW_SECONDS = 0.15
+# A request waits for the host at each step: the client, a proxy, the node, the leader, and a follower with its disk.
+STEPS = 5
 # Above `timing.parking`, so that a node's own error arrives first.
 TIMEOUT_SECONDS = 8
 PACE_SECONDS = 0.05
@@ -53,8 +60,32 @@ def require_success(requests: list[Request]) -> None:
         raise Unfit(f"{len(failed)} of {len(requests)} requests failed, first at {failed[0].route}: {failed[0].error}")
 
 
-def percent_slow(requests: list[Request]) -> float:
-    return 100 * sum(each.seconds > SLOW_SECONDS for each in requests) / len(requests) if requests else 100
+def probe_host(file: pathlib.Path, probes: list[Request], end: threading.Event) -> None:
+    """Wakes up and syncs a file at the pace of `visit`. No fault reaches these probes, so they show the host's own delays."""
+    with open(file, "wb", buffering=0) as opened:
+        due = time.monotonic()
+        while not end.wait(max(0, due - time.monotonic())):
+            opened.write(b"x")
+            os.fdatasync(opened.fileno())
+            probes.append(Request("host", due, time.monotonic() - due, ""))
+            due += PACE_SECONDS
+
+
+def slow_limit(control: list[Request]) -> float:
+    """Returns the seconds above which a request is slow, on a host that took this long for requests without a fault."""
+    return max(SLOW_SECONDS, 3 * statistics.median(each.seconds for each in control)) if control else SLOW_SECONDS
+
+
+def percent_slow(requests: list[Request], probes: list[Request], limit: float = SLOW_SECONDS) -> float:
+    """Counts the requests that took longer than `limit`, plus what the host's worst delay at that time explains."""
+    def is_slow(request: Request) -> bool:
+        delays = (
+            each.seconds for each in probes
+            if each.due <= request.due + request.seconds and each.due + each.seconds >= request.due - PACE_SECONDS
+        )
+        return request.seconds > limit and request.seconds > limit + STEPS * max(delays, default=0)
+
+    return 100 * sum(map(is_slow, requests)) / len(requests) if requests else 100
 
 
 class Service(Part):
@@ -71,6 +102,18 @@ class Service(Part):
             end.set()
             for thread in threads:
                 thread.join()
+
+    @contextlib.contextmanager
+    def probing(self) -> Iterator[list[Request]]:
+        probes: list[Request] = []
+        end = threading.Event()
+        with ThreadPoolExecutor(1) as pool:
+            probing = pool.submit(probe_host, self.cluster.folder / "probe", probes, end)
+            try:
+                yield probes
+            finally:
+                end.set()
+        probing.result()
 
     @contextlib.contextmanager
     def beside(self, *harmed: Node, pause: float = TIMEOUT_SECONDS) -> Iterator[None]:

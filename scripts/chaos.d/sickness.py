@@ -12,7 +12,7 @@ from common import STANDALONE_PORT, Unfit, run
 from harness import is_listening
 from node import Node
 from resp import Connection
-from service import TIMEOUT_SECONDS, direct, percent_slow, require_success
+from service import TIMEOUT_SECONDS, direct, percent_slow, require_success, slow_limit
 
 SETTINGS = "groups: 12\ndatabase-0: together\n"
 HTTP_PORT, SENTINEL_PORT, PROXY_PORT = 7401, 7501, 6379
@@ -69,26 +69,33 @@ def endure(cluster: Cluster, harm: Callable[[Node, float], None], cause: str) ->
     routes["Sentinel"] = lambda: master(cluster)
     # haproxy gives each member one of these.
     routes |= {f"haproxy {node.number}": lambda: Connection(PROXY_PORT, timeout=TIMEOUT_SECONDS) for node in cluster.members}
-    with haproxy(cluster), cluster.service.visiting(routes) as requests:
+    with haproxy(cluster), cluster.service.probing() as probes, cluster.service.visiting(routes) as requests:
         time.sleep(CONTROL_SECONDS)
-        began, control = time.monotonic(), percent_slow(requests[len(requests) // 4:])
+        began, before = time.monotonic(), requests[len(requests) // 4:]
         harm(sick, GRACE_SECONDS + cluster.seconds)
     cured = time.monotonic()
     judged = [each for each in requests if each.due >= began + GRACE_SECONDS]
-    slow = {kind: percent_slow([each for each in judged if each.route.startswith(kind)]) for kind in ("n", "haproxy", "Sentinel")}
+    limit = slow_limit(before)
+    control = percent_slow(before, probes, limit)
+    slow = {
+        kind: percent_slow([each for each in judged if each.route.startswith(kind)], probes, limit)
+        for kind in ("n", "haproxy", "Sentinel")
+    }
     figures = "slow requests: {n:.1f} % direct, {haproxy:.1f} % by haproxy, {Sentinel:.1f} % by Sentinel".format(**slow)
-    cluster.note(f"{figures}, {control:.1f} % before the fault")
+    figures += f", {control:.1f} % before the fault; slow is {limit * 1000:.0f} ms"
+    figures += f", and the host stalled for up to {max(each.seconds for each in probes) * 1000:.0f} ms"
+    cluster.note(figures)
     require_success(judged)
     if max(slow.values()) > 1 + control:
-        raise Unfit(f"{figures}, {control:.1f} % before the fault")
+        raise Unfit(figures)
     if cause:
         cluster.wait(lambda: re.search(f"{sick.name}: .*({cause})", "\n".join(reasons(cluster))), "no cause is named", 5)
     cluster.wait(lambda: cluster.find_leader() is sick, f"{sick.name} does not lead again", RETURN_SECONDS)
     cluster.note(f"return: {time.monotonic() - cured:.0f} s after the cure")
 
 
-def slow_disks(cluster: Cluster, nodes: list[Node], milliseconds: int) -> Callable[[Node, float], None]:
-    """Restarts the nodes, and returns the `harm` that slows their syncs."""
+def slow_disks(cluster: Cluster, nodes: list[Node], milliseconds: int) -> Callable[[], contextlib.AbstractContextManager[None]]:
+    """Restarts the nodes. Their syncs are slow within the returned context."""
     armed, report = cluster.folder / "slow", cluster.folder / "struck"
     for node in nodes:
         cluster.processes.restart(
@@ -96,10 +103,13 @@ def slow_disks(cluster: Cluster, nodes: list[Node], milliseconds: int) -> Callab
             DISK_FAULT_FOREVER=1, DISK_FAULT_MILLISECONDS=milliseconds, DISK_FAULT_ARMED=armed, DISK_FAULT_REPORT=report,
         )
 
-    def harm(_: Node, seconds: float) -> None:
+    @contextlib.contextmanager
+    def slowed() -> Iterator[None]:
         armed.touch()
-        time.sleep(seconds)
-        armed.unlink()
+        try:
+            yield
+        finally:
+            armed.unlink()
         cluster.note(f"slow disk: {milliseconds} ms", report.exists())
 
-    return harm
+    return slowed

@@ -20,10 +20,10 @@ def run(cluster: Cluster) -> None:
     with contextlib.closing(Relay(0.07)) as relay:
         relay.connect(cluster.members, far)
         cluster.wait(lambda: all(group["role"] != "leader" for group in far.groups()), f"{far.name} leads")
-        with cluster.service.visiting(direct(cluster.others(far))) as requests:
+        with cluster.service.probing() as probes, cluster.service.visiting(direct(cluster.others(far))) as requests:
             cluster.sleep(cluster.seconds)
         require_success(requests)
-        trip, slow = cluster.traffic.round_trip(far, near), percent_slow(requests)
+        trip, slow = cluster.traffic.round_trip(far, near), percent_slow(requests, probes)
         cluster.note(f"distance: a round trip of {trip} ms, {slow:.1f} % slow requests", trip >= 140)
         if slow > 1:
             raise Unfit(f"{slow:.1f} % of the requests were slow")

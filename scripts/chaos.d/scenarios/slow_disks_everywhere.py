@@ -7,8 +7,9 @@ SETTINGS, prepare = sickness.SETTINGS, sickness.prepare
 
 
 def run(cluster: Cluster) -> None:
-    harm = sickness.slow_disks(cluster, cluster.members, 150)
-    with cluster.keeping_leader() as leader:
-        harm(leader, cluster.seconds)
+    slowed = sickness.slow_disks(cluster, cluster.members, 150)
+    with cluster.keeping_leader():
+        with slowed():
+            cluster.sleep(cluster.seconds)
         if unfit := [node.name for node in cluster.members if "leads_last" in node.info()]:
             raise Unfit(f"{unfit[0]} is unfit")
