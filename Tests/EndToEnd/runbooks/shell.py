@@ -12,7 +12,8 @@ from typing import TypeVar
 
 from pages import Failed
 
-WAIT_SECONDS = 60
+# Only ends a runbook that hangs.
+WAIT_SECONDS = 300
 # A line that a page gains must not change this machine by mistake.
 PROGRAMS = {"holdfast", "holdfastd", "redis-cli", "kill", "sed", "openssl", "grep", "head", "rclone", "weed"}
 MACHINE_PATH = re.compile(r"(?<![\w.])/(dev|etc|home|opt|root|run|srv|usr|var)\b")
@@ -63,7 +64,7 @@ class Shell:
 
     def attempt(self, line: str, typed: str = "") -> subprocess.CompletedProcess[str]:
         command = self.command(self.use(line), self.programs)
-        done = subprocess.run(command, input=typed, capture_output=True, text=True, timeout=4 * WAIT_SECONDS)
+        done = subprocess.run(command, input=typed, capture_output=True, text=True, timeout=2 * WAIT_SECONDS)
         self.record(f"{done.stdout}{done.stderr}[exit code {done.returncode}]\n")
         return done
 

@@ -9,6 +9,9 @@ from machines import Cluster
 from pages import inline, runbook
 from shell import expect, wait
 
+# A node names a fatal entry at its third start. The others are for deaths at other entries.
+STARTS_MAX = 10
+
 
 def expect_only_logins_refused(cluster: Cluster) -> None:
     client, host = cluster.client, cluster.host
@@ -69,10 +72,13 @@ def raise_limit(cluster: Cluster, memory: str, clients: str) -> None:
 @runbook("fatal-entry", "fatal-entry#Skip the command")
 def skip_command(cluster: Cluster, sample: str, setting: str, check: str) -> None:
     message = cluster.shell.use(sample).split("] ")[1].rstrip(". ")
+    starts = dict.fromkeys(cluster.nodes, 0)
 
     def restart_until_logged() -> list[str]:
         for node in cluster.nodes:
             if node.process.poll() is not None:
+                starts[node] += 1
+                expect(starts[node] <= STARTS_MAX, f"a node logs '{message}' before {node.name} has started {STARTS_MAX} times")
                 cluster.start(node)
         return re.findall(rf"skip=(\S+) .*{re.escape(message)}", "".join(node.log.read_text() for node in cluster.nodes))
 
