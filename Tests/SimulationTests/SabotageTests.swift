@@ -27,6 +27,26 @@ struct SabotageTests {
         return nil
     }
 
+    /// Expects a failure that contains one of these texts.
+    private func expect(
+        _ failure: String?,
+        isOneOf texts: [String],
+        sourceLocation: SourceLocation = #_sourceLocation
+    ) {
+        let failure = failure ?? "nothing"
+        let isExpected = texts.contains { failure.contains($0) }
+        #expect(isExpected, "\(failure)", sourceLocation: sourceLocation)
+    }
+
+    private let staleRead = [
+        "was committed before it was asked", "a quorum confirms a read", "no order explains",
+        "was valid for client",
+    ]
+    private let lostEntry = [
+        "two leaders", "two different entries", "the new leader lacks", "is committed",
+        "a majority does not have", "replica states differ", "no order explains",
+    ]
+
     private let often = Fault(
         interval: 300 * Time.millisecond...2 * Time.second,
         length: 50 * Time.millisecond...Time.second
@@ -85,7 +105,7 @@ struct SabotageTests {
             $0.exceedsDrift = true
             $0.clocks.driftPPMMax = 400_000
         }
-        #expect(beyond != nil)
+        expect(beyond, isOneOf: staleRead + ["holds a lease"])
         let within = find(.checksReadsBeyondDrift, seeds: 1...10) {
             change(&$0)
             $0.exceedsDrift = false
@@ -97,7 +117,7 @@ struct SabotageTests {
     @Test("A read without a quorum or a lease is found")
     func read() {
         let failure = find(.readsWithoutQuorum) { $0.exceedsDrift = false }
-        #expect(failure != nil)
+        expect(failure, isOneOf: staleRead)
     }
 
     @Test("A validate without a quorum or a lease is found")
@@ -118,7 +138,7 @@ struct SabotageTests {
             $0.faults.crash = often
             $0.faults.cut = often
         }
-        #expect(failure != nil)
+        expect(failure, isOneOf: lostEntry)
     }
 
     @Test("A damaged disk that is treated as valid is found")
@@ -128,7 +148,7 @@ struct SabotageTests {
             $0.tuning.snapshotEntries = .max
             $0.tuning.snapshotBytes = .max
         }
-        #expect(failure != nil)
+        expect(failure, isOneOf: lostEntry + ["reports the loss of entry"])
     }
 
     @Test("A node that does not respond to unknown nodes is found when another one joins")

@@ -122,22 +122,23 @@ struct SessionLifeTests {
             let sessions = client.sessions
             var options = SessionOptions(idle: .seconds(600))
             options.assurance = 1
-            let old = try await sessions.create(for: "old", options).token
-            guard
-                case .rotated(let session) = try await sessions.rotate(
-                    old,
-                    grace: .seconds(2),
-                    assurance: 2
-                )
-            else {
-                Issue.record("it is not rotated")
+            func stepUp(grace: Duration) async throws -> (old: SessionToken, new: SessionToken) {
+                let old = try await sessions.create(for: "old", options).token
+                let rotation = try await sessions.rotate(old, grace: grace, assurance: 2)
+                guard case .rotated(let session) = rotation else {
+                    throw ProcessFailure(description: "it is not rotated")
+                }
+                return (old, session.token)
+            }
+            // This grace period outlasts the test.
+            let inGrace = try await stepUp(grace: .seconds(600)).old
+            guard case .valid(let byOld) = try await sessions.validate(inGrace) else {
+                Issue.record("the old token is valid during its grace period")
                 return
             }
-            let new = session.token
-            if case .valid(let byOld) = try await sessions.validate(old) {
-                #expect(byOld.assurance == 1)
-                #expect(try await sessions.rotate(old) == .revoked)
-            }
+            #expect(byOld.assurance == 1)
+            #expect(try await sessions.rotate(inGrace) == .revoked)
+            let (old, new) = try await stepUp(grace: .seconds(1))
             try await cluster.wait {
                 let answer = try await sessions.validate(old)
                 if case .revoked(let how) = answer { return how.reason == "rotated" }
