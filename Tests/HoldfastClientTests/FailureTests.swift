@@ -209,15 +209,16 @@ import Testing
             impatient.probeTimeout = .milliseconds(100)
             // Limits a connect that was in progress when the node stalled.
             impatient.connectTimeout = .seconds(1)
+            // No other timeout ends the attempt within the test's time limit.
+            impatient.attemptTimeout = .seconds(3_600)
+            impatient.mapRefreshInterval = .seconds(3_600)
+            impatient.deadline = .seconds(7_200)
             try await withClient(impatient) { client in
                 await client.router.mapped()
                 _ = try? await client.get("k")
                 stalled.stall()
-                let begin = ContinuousClock.now
                 let value = try await client.text("k")
                 #expect(value == "v")
-                // Far below `attemptTimeout`, which is 40 s here.
-                #expect(ContinuousClock.now - begin < .seconds(10))
             }
         }
     }

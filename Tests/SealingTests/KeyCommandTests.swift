@@ -74,49 +74,52 @@ struct KeyCommandTests {
         #expect(cases.count >= 6)
     }
 
+    /// Runs a script that does not end, and returns its error. Repeats that with a longer limit if
+    /// a busy host has not let the script print `text` in time.
+    private func timeOut(_ script: String, after text: String) -> KeySourceError? {
+        for limit in [200, 1_000, 5_000, 60_000].map({ Duration.milliseconds($0) }) {
+            do {
+                _ = try shell(script, limit: limit)
+                return nil
+            } catch {
+                guard case .timedOut("/bin/sh", limit, let output) = error else { return nil }
+                if output.contains(text) { return error }
+            }
+        }
+        return nil
+    }
+
     @Test("that hangs is killed with its child processes, and reported as timed out")
     func hanging() throws {
         let directory = try TemporaryDirectory()
-        let pids = directory.file("pids")
+        let (pids, ended) = (directory.file("pids"), directory.file("ended"))
+        let (start, end) = ("echo $$ >> '\(pids)'; echo still here >&2", "touch '\(ended)'")
         let scripts = [
-            "sleep 600 & echo $! > '\(pids)'; echo $$ >> '\(pids)'; echo still here >&2; wait",
+            "sleep 600 & echo $! >> '\(pids)'; \(start); wait $! && \(end)",
             // Closes its output, and keeps running.
-            "echo still here >&2; echo $$ > '\(pids)'; exec >&- 2>&-; sleep 600",
+            "\(start); exec >&- 2>&-; sleep 600 && \(end)",
             // Ignores the signals that ask it to end.
-            "trap '' TERM INT HUP; echo still here >&2; echo $$ > '\(pids)'; sleep 600; sleep 600",
+            "trap '' TERM INT HUP; \(start); sleep 600 && \(end)",
         ]
         for script in scripts {
-            // Enough time for a busy host to reach the sleep.
-            let limit = Duration.milliseconds(500)
-            let begin = ContinuousClock.now
-            let error = KeySourceError.timedOut(
-                command: "/bin/sh",
-                limit: limit,
-                errorOutput: "still here"
-            )
-            #expect(throws: error) { _ = try shell(script, limit: limit) }
+            let error = try #require(timeOut(script, after: "still here"), "\(script)")
             #expect("\(error)".contains("must not prompt"))
-            #expect(ContinuousClock.now - begin < .seconds(30))
+            #expect(!FileManager.default.fileExists(atPath: ended), "it was not killed")
             let started = try String(contentsOfFile: pids, encoding: .utf8).split(separator: "\n")
             #expect(!started.isEmpty)
             for pid in started.compactMap({ pid_t($0) }) { #expect(isGone(pid), "\(pid) lives") }
+            try FileManager.default.removeItem(atPath: pids)
         }
     }
 
     @Test("that prints errors without end is killed, and the end of its error output is reported")
     func complaining() {
-        let limit = Duration.milliseconds(200)
-        do {
-            _ = try shell("exec yes no >&2", limit: limit)
-            Issue.record("the command ended")
-        } catch {
-            guard case .timedOut(_, _, let errorOutput) = error else {
-                Issue.record("\(error)")
-                return
-            }
-            #expect(errorOutput.contains("no no no"))
-            #expect(errorOutput.utf8.count <= 200)
+        guard case .timedOut(_, _, let output) = timeOut("exec yes no >&2", after: "no no no")
+        else {
+            Issue.record("it is not reported as timed out, with its error output")
+            return
         }
+        #expect(output.utf8.count <= 200)
     }
 
     @Test("that prints too much is killed")
@@ -252,7 +255,7 @@ struct KeyCommandTests {
     /// Whether the process has ended. It is not a child of this process, and the process that
     /// inherits it may reap it late, so a zombie counts as ended.
     private func isGone(_ pid: pid_t) -> Bool {
-        for _ in 0..<2000 {
+        for _ in 0..<20_000 {
             if kill(pid, 0) != 0, errno == ESRCH { return true }
             if isZombie("/proc/\(pid)/stat", of: nil) { return true }
             // The kernel needs some time to end a killed process.

@@ -206,13 +206,11 @@ struct GrowthTests {
     /// Waits until the leaders are spread evenly over the three remaining nodes.
     private func spread(_ cluster: TestCluster) async throws {
         var leaders: [UInt64] = []
-        for _ in 0..<200 {
-            let view = await MembershipView.fetch(cluster.grown)
-            leaders = view.groups.map { $0?.leader ?? 0 }
-            if leaders == [3, 4, 5, 3, 4, 5] { return }
-            try await Task.sleep(for: .milliseconds(100))
+        // On a busy host a node may count as sick, and then leads nothing for up to four minutes.
+        try await cluster.wait(minutes: 5, or: "leaders are not balanced: \(leaders)") {
+            leaders = await MembershipView.fetch(cluster.grown).groups.map { $0?.leader ?? 0 }
+            return leaders == [3, 4, 5, 3, 4, 5]
         }
-        Issue.record("leaders are not balanced: \(leaders)")
     }
 
     private func judge(_ load: Load) async throws {

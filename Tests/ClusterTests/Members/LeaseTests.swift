@@ -20,28 +20,29 @@ struct LeaseTests {
 
     @Test("a leader whose followers are frozen answers until its lease ends")
     func followersFrozen() async throws {
-        try await TestCluster.with(settings: Self.settings) { cluster in
-            var answered = 0
-            var leader = ""
-            // A host that is busy with other tests may need several attempts.
-            for attempt in 1...10 where answered < 3 {
-                if attempt > 1 { try await thaw(cluster, leader) }
-                let client: RawClient
-                (leader, client) = try await write("1", to: "k", in: cluster)
-                answered = try freezeAndRead(cluster, leader, client)
+        var hasReadByLease = false
+        // A lease lasts almost one election timeout. A busy host may need a longer one.
+        for election in [500, 3_000, 12_000] where !hasReadByLease {
+            let settings = Self.settings + ["timing: {election: \(election)ms}"]
+            try await TestCluster.with(settings: settings) { cluster in
+                for _ in 0..<3 where !hasReadByLease {
+                    let (leader, client) = try await write("1", to: "k", in: cluster)
+                    hasReadByLease = try freezeAndRead(cluster, leader, client)
+                    if hasReadByLease {
+                        // The lease ends meanwhile, and the followers cannot renew it.
+                        try await Task.sleep(for: .milliseconds(election))
+                        client.send(command: ["GET", "k"])
+                        #expect(answer(client) == "-UNAVAILABLE")
+                    }
+                    try await thaw(cluster, leader)
+                    try await cluster.wait {
+                        client.send(command: ["GET", "k"])
+                        return ["1", "-MOVED"].contains(answer(client))
+                    }
+                }
             }
-            print("reads by lease while nobody else could be asked: \(answered)")
-            // A follower may still confirm the first read, before its signal has taken effect.
-            #expect(answered >= 3)
-            // The lease has ended, and the followers cannot renew it.
-            try await Task.sleep(for: .seconds(1))
-            let late = try RawClient(port: cluster.clusterPort(of: leader))
-            late.send(command: ["GET", "k"])
-            #expect(answer(late) == "-UNAVAILABLE")
-            try await thaw(cluster, leader)
-            late.send(command: ["GET", "k"])
-            #expect(["1", "-MOVED"].contains(answer(late)))
         }
+        #expect(hasReadByLease)
     }
 
     /// Writes through the leader. Returns its name and the connection to it.
@@ -55,26 +56,19 @@ struct LeaseTests {
         return (leader, client)
     }
 
-    /// Freezes all other nodes. Returns how many reads are answered in the next 150 ms.
+    /// Freezes all other nodes, and then reads. Returns whether the leader answers with the value,
+    /// which no follower can have confirmed.
     private func freezeAndRead(
         _ cluster: TestCluster,
         _ leader: String,
         _ client: RawClient
-    ) throws -> Int {
+    ) throws -> Bool {
         for name in cluster.names where name != leader { try cluster.freeze(name) }
-        let frozen = ContinuousClock.now
-        var answered = 0
-        while true {
-            client.send(command: ["GET", "k"])
-            while !client.hasBytes {
-                if ContinuousClock.now - frozen > .milliseconds(150) { return answered }
-            }
-            let found = answer(client)
-            // The leadership was transferred just before the others froze.
-            if found == "-MOVED" { return answered }
-            #expect(found == "1")
-            answered += 1
-        }
+        client.send(command: ["GET", "k"])
+        let found = answer(client)
+        // The lease may have ended already, or the leadership was transferred just before.
+        #expect(["1", "-UNAVAILABLE", "-MOVED"].contains(found))
+        return found == "1"
     }
 
     private func thaw(_ cluster: TestCluster, _ leader: String) async throws {

@@ -9,8 +9,8 @@ final class RawClient {
     private var buffer: [UInt8] = []
     private var start = 0
 
-    /// `seconds` limits each wait for the other end.
-    init(port: Int, seconds: Int = 10) throws {
+    /// `seconds` limits each wait for the other end. The default only ends a test that hangs.
+    init(port: Int, seconds: Int = 120) throws {
         // No node that is started meanwhile may inherit the socket.
         handle = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var address = sockaddr_in()

@@ -268,15 +268,15 @@ final class TestCluster {
         try #require(configuration.node(named: name)).clusterPort
     }
 
-    /// Returns the first answer. Asks for a minute, which is enough on a slow host, and then throws
-    /// `complaint`.
+    /// Returns the first answer. Asks for at least `minutes`, and then throws `complaint`.
     private func first<Answer>(
+        minutes: Int = 1,
         or complaint: @autoclosure () throws -> String,
         _ ask: () async throws -> Answer?
     ) async throws -> Answer {
         // Each question may take seconds, too.
-        let end = ContinuousClock.now + .seconds(300)
-        for _ in 0..<600 where ContinuousClock.now < end {
+        let end = ContinuousClock.now + .seconds(300 * minutes)
+        for _ in 0..<600 * minutes where ContinuousClock.now < end {
             if let answer = try await ask() { return answer }
             // Processes give no signal at this point, so ask again.
             try await Task.sleep(for: .milliseconds(100))
@@ -286,10 +286,11 @@ final class TestCluster {
 
     /// Waits until a condition is true.
     func wait(
+        minutes: Int = 1,
         or complaint: @autoclosure () throws -> String = "not so after a minute",
         _ isTrue: () async throws -> Bool
     ) async throws {
-        try await first(or: try complaint()) { try await isTrue() ? () : nil }
+        try await first(minutes: minutes, or: try complaint()) { try await isTrue() ? () : nil }
     }
 
     /// Returns how many groups the node leads.

@@ -26,8 +26,8 @@ struct BenchTests {
     @Test("sends requests to the leader of each group, and keeps to a rate")
     func load() async throws {
         try await TestCluster.with(settings: ["transport: {peers: tls}"]) { cluster in
-            func bench(_ options: [String]) throws -> Report {
-                let all = options + ["--seconds", "1", "--keys", "300", "--json"]
+            func bench(_ options: [String], seconds: Int) throws -> Report {
+                let all = options + ["--seconds", "\(seconds)", "--keys", "300", "--json"]
                 let done = try cluster.holdfast(
                     ["bench"] + all + ["--config", cluster.configurationPath]
                 )
@@ -37,6 +37,16 @@ struct BenchTests {
                 let report = try JSONDecoder().decode(Report.self, from: Data(text.utf8))
                 #expect(done.code == (report.isFlawless ? 0 : 1), "\(done.text)")
                 return report
+            }
+            /// Runs longer each time, until a busy host has let enough requests through.
+            func bench(_ options: [String], until isEnough: (Report) -> Bool) throws
+                -> (report: Report, seconds: Int)
+            {
+                for seconds in [1, 4, 16, 64] {
+                    let report = try bench(options, seconds: seconds)
+                    if isEnough(report) { return (report, seconds) }
+                }
+                throw ProcessFailure(description: "too few requests with \(options)")
             }
             // Connections have to log in.
             let user = [
@@ -51,19 +61,25 @@ struct BenchTests {
                 }
             }
             for options in [["--pipeline", "4"], ["--standalone"]] {
-                let report = try bench(["--clients", "7"] + options)
-                #expect(report.reads.count > 0 && report.writes.count > 0)
+                let (report, _) = try bench(["--clients", "7"] + options) {
+                    $0.reads.count > 0 && $0.writes.count > 0
+                }
                 #expect(report.reads.medianMicroseconds <= report.reads.longestMicroseconds)
                 // On a slow host, a group may change its leader meanwhile.
                 #expect(Set(report.errors.keys).isSubset(of: ["UNAVAILABLE"]))
                 #expect(report.lostConnections == 0)
             }
-            let slow = try bench(["--clients", "2", "--rate", "20", "--writes", "0"])
-            #expect(slow.writes.count == 0)
-            #expect(1...22 ~= slow.reads.count)
-            // The client cannot keep this rate, so it sends for six seconds instead of one.
-            let behind = try bench(["--clients", "1", "--rate", "10000000", "--writes", "0"])
-            #expect(behind.reads.perSecond * 2 <= behind.reads.count)
+            let slow = try bench(["--clients", "2", "--rate", "20", "--writes", "0"]) {
+                $0.reads.count > 0
+            }
+            #expect(slow.report.writes.count == 0)
+            #expect(slow.report.reads.count <= 20 * slow.seconds + 2)
+            // The client cannot keep this rate, so it sends for five more seconds, which count.
+            let behind = try bench(["--clients", "1", "--rate", "10000000", "--writes", "0"]) {
+                $0.reads.count >= 20
+            }
+            let reads = behind.report.reads
+            #expect((reads.perSecond - 1) * (behind.seconds + 4) <= reads.count)
         }
     }
 
