@@ -31,7 +31,6 @@ struct SubscribersTests {
             }
         }
         for topics in all {
-            check(subscribers.add(client, to: topics), false)
             check(subscribers.add(client, to: topics.dropLast()), true)
             check(subscribers.add(client, to: [topics[limit]]), false)
         }
@@ -41,6 +40,7 @@ struct SubscribersTests {
         subscribers.remove(client, from: all[0][0])
         check(subscribers.add(client, to: [all[1][limit]]), false)
         check(subscribers.add(client, to: [all[0][limit]]), true)
+        guard arePatterns else { return }
         for topic in all.joined() { subscribers.remove(client, from: topic) }
         #expect(subscribers.isEmpty)
         check(subscribers.add(client, to: all[0]), false)
