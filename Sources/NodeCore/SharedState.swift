@@ -25,14 +25,22 @@ package final class SharedState: Sendable {
     package let fitness: NIOLockedValueBox<Fitness>
     package let memory: NIOLockedValueBox<MemoryGovernor>
     /// The memory of each application that has a share, by its number.
-    package let applicationBytes = NIOLockedValueBox(Array(repeating: 0, count: ApplicationID.count))
+    package let applicationBytes = NIOLockedValueBox(
+        Array(repeating: 0, count: ApplicationID.count)
+    )
     /// The history of each group, within the node's limit (`nil`) and within each share.
     let histories = NIOLockedValueBox<[ApplicationID?: [HistoryBytes]]>([:])
     /// For each peer, counts the ticks of all reactors in which a message came from it.
     let signsOfLife = NIOLockedValueBox<[NodeID: Int]>([:])
 
     /// `process` must differ for each start of the node.
-    package init(of node: NodeID, process: UInt64, reactorCount: Int, _ timeouts: Timeouts, _ governor: MemoryGovernor) {
+    package init(
+        of node: NodeID,
+        process: UInt64,
+        reactorCount: Int,
+        _ timeouts: Timeouts,
+        _ governor: MemoryGovernor
+    ) {
         memory = NIOLockedValueBox(governor)
         (self.timeouts, self.reactorCount) = (timeouts, reactorCount)
         fitness = NIOLockedValueBox(

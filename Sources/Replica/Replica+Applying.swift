@@ -115,7 +115,13 @@ extension Replica {
     private mutating func begin(_ entry: inout EntryInProgress) -> Bool {
         let commands = entry.commands
         if let permissions = memoryLimit?.permissions, let long = tuning.stepsPerCommandMax,
-            !entry.room.admits(commands, longSteps: long, permissions: permissions, at: ticks, in: machine)
+            !entry.room.admits(
+                commands,
+                longSteps: long,
+                permissions: permissions,
+                at: ticks,
+                in: machine
+            )
         {
             onApply?(.paused)
             return false

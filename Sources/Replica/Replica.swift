@@ -151,7 +151,9 @@ package struct Replica: Sendable {
     package var isLeader: Bool { raft.isLeader }
 
     /// The `Steps` of the latest turn: its commands, and the prices that it has looked up.
-    package var turnSteps: Int { machine.steps &- stepsBeforeTurn + admission.weight * Steps.record }
+    package var turnSteps: Int {
+        machine.steps &- stepsBeforeTurn + admission.weight * Steps.record
+    }
 
     /// A node without its state could serve as little as one without disk space.
     private mutating func updateCandidacy() { raft.isDiskFull = space == .exhausted || !hasState }

@@ -23,7 +23,8 @@ struct HistoryPartTests {
         "the groups together keep the whole, however their history is spread",
         arguments: [
             ([5_000, 0, 0, 0], [1_200, 0, 0, 0]), ([900, 200, 50, 0], [900, 200, 50, 0]),
-            ([900, 900, 900, 900], [300, 300, 300, 300]), ([900, 700, 320, 40], [420, 420, 320, 40]),
+            ([900, 900, 900, 900], [300, 300, 300, 300]),
+            ([900, 700, 320, 40], [420, 420, 320, 40]),
         ]
     )
     func parts(marks: [Int], expected: [Int]) {

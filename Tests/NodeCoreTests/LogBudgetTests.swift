@@ -7,7 +7,9 @@ import Testing
 
 @Suite
 struct LogBudgetTests {
-    @Test("the largest log that is worth a snapshot goes once all exceed the floor, and are worth it")
+    @Test(
+        "the largest log that is worth a snapshot goes once all exceed the floor, and are worth it"
+    )
     func choice() {
         func largest(_ groups: (log: Int, state: Int)...) -> Int? {
             LogBudget().largestOverBudget(
@@ -45,7 +47,11 @@ struct LogBudgetTests {
             for unwritten in stride(from: data, to: 0, by: -disk << 10) {
                 // Each write also pins an old value.
                 let backlog = replaced + 2 * written
-                budget.update(bytes: (896 << 20) / 5 * 4 - data, backlog: backlog, unwritten: unwritten)
+                budget.update(
+                    bytes: (896 << 20) / 5 * 4 - data,
+                    backlog: backlog,
+                    unwritten: unwritten
+                )
                 let bytes = budget.room(backlog: backlog) / 2
                 #expect(bytes > (disk << 10) / 8)
                 written += bytes

@@ -13,7 +13,11 @@ struct RunTests {
         #expect(SickCluster(seed: 1, fault: fault).run() == nil)
     }
 
-    @Test("A full store stays within its host under each load", .slow, arguments: FullCluster.Load.allCases)
+    @Test(
+        "A full store stays within its host under each load",
+        .slow,
+        arguments: FullCluster.Load.allCases
+    )
     func memory(load: FullCluster.Load) {
         let cluster = FullCluster(seed: 1, load: load)
         #expect(cluster.run() == nil)

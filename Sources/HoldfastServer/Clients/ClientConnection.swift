@@ -374,7 +374,9 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     // MARK: Memory
 
     /// Whether the connection must finish its requests before it takes another.
-    private var isShortOfMemory: Bool { countedBytes > 0 && reactor.core.memory.permissions.slowsClients }
+    private var isShortOfMemory: Bool {
+        countedBytes > 0 && reactor.core.memory.permissions.slowsClients
+    }
 
     /// Whether the connection may read more of an incomplete request.
     private var mayReadOn: Bool {

@@ -57,7 +57,8 @@ struct HostLimits {
             // The hierarchy, its controllers (none in version 2), and the path.
             let fields = Self.split(line, at: ":", maxSplits: 2)
             guard fields.count == 3,
-                Self.split(fields[1], at: ",").contains(where: { $0.elementsEqual(controller.utf8) })
+                Self.split(fields[1], at: ",").contains(where: { $0.elementsEqual(controller.utf8) }
+                )
             else { return [] }
             let names = Self.split(fields[2], at: "/").filter { !$0.isEmpty }.map(Self.text)
             // A hierarchy with several controllers is mounted by all their names, or linked by each.

@@ -97,7 +97,10 @@ final class NodeContext: Sendable {
             process: .random(in: 0 ... .max),
             reactorCount: reactorCount,
             configuration.timing.timeouts,
-            MemoryGovernor(groupCount: configuration.groupCount, logFloor: configuration.snapshot.bytes)
+            MemoryGovernor(
+                groupCount: configuration.groupCount,
+                logFloor: configuration.snapshot.bytes
+            )
         )
         if localNode.leadsLast { shared.fitness.withLockedValue { $0.bestStanding = .lastResort } }
         scripts = ScriptCache(configuration.scripts)

@@ -154,7 +154,9 @@ final class Reactor: @unchecked Sendable {
     /// Marks the boundary between two turns, for `NodeContext.longestTurn`.
     private func measureTurn() {
         guard let used = turnWatch.measure(at: now, steps: view.steps) else { return }
-        node.longestTurn.withLockedValue { $0 = (max($0.microseconds, used.microseconds), max($0.steps, used.steps)) }
+        node.longestTurn.withLockedValue {
+            $0 = (max($0.microseconds, used.microseconds), max($0.steps, used.steps))
+        }
     }
 
     /// Sends the messages of short turns, unless they can share a write with those of a whole one.

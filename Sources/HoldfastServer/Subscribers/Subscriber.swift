@@ -142,7 +142,8 @@ struct Subscriber {
         _ request: ClientRequest,
         _ read: @escaping @Sendable (Subscribers) -> RESPValue
     ) {
-        reactor.core.readLater(for: connection.dispatcher.target(of: request), copying: 0) { [subscribers] in
+        reactor.core.readLater(for: connection.dispatcher.target(of: request), copying: 0) {
+            [subscribers] in
             let all = subscribers.withLockedValue { $0 }
             return { read(all) }
         }

@@ -79,7 +79,9 @@ package enum Steps {
     package static func copiedBytes(_ steps: Int) -> Int { steps / storedByte }
 
     /// The same for a read.
-    package static func replyBytes(_ steps: Int) -> Int { min(steps / replyByte, Price.budget.reply) }
+    package static func replyBytes(_ steps: Int) -> Int {
+        min(steps / replyByte, Price.budget.reply)
+    }
 
     /// The work that any request with these arguments takes.
     package static func request(arguments: Int, bytes: Int) -> Int {

@@ -37,7 +37,9 @@ struct LogBudget: Sendable {
             LogUse(log: $0.log + $1.log, state: $0.state + $1.state)
         }
         let isUrgent = all.log > bytes / 4
-        guard isUrgent || all.log > floor && all.isWorthSnapshot(hasRoom: hasRoom) else { return nil }
+        guard isUrgent || all.log > floor && all.isWorthSnapshot(hasRoom: hasRoom) else {
+            return nil
+        }
         return groups.indices.filter { isUrgent || groups[$0].isWorthSnapshot(hasRoom: hasRoom) }
             .max { groups[$0].log < groups[$1].log }
     }

@@ -90,7 +90,9 @@ package struct MemoryGovernor: Sendable {
     private var inFlight: Int { 16 * mebibyte }
     private var largestRead: Int { Price.budget.reply / (1 << 20) * mebibyte }
     /// The largest reply always fits, unless `room` is short.
-    private var clientBytesMax: Int { limit == 0 ? 1_024 * mebibyte : max(128 * mebibyte, limit / 4) }
+    private var clientBytesMax: Int {
+        limit == 0 ? 1_024 * mebibyte : max(128 * mebibyte, limit / 4)
+    }
     private var clientBytesKept: Int { clientBytesMax / 4 }
 
     /// The unused memory beyond what the end of each log leaves between the records.
@@ -151,7 +153,9 @@ package struct MemoryGovernor: Sendable {
         result.movedBytes = fragments > 0 ? .max : 0
         guard limit > 0, let budget else { return result }
         let (logBytes, quarter) = (budget.room(backlog: use.backlog), budget.bytes / 4)
-        let (isOverrun, isFreeable) = (logBytes < -quarter || use.wanted > 0, use.freeable > quarter)
+        let (isOverrun, isFreeable) = (
+            logBytes < -quarter || use.wanted > 0, use.freeable > quarter
+        )
         let isBeyondMargin = roomForBacklog < -inFlight && (isOverrun || isFreeable)
         let longWork = promised + use.wanted
         result.groups.logBytes = longWork > 0 ? min(logBytes, max(0, room - longWork)) : logBytes

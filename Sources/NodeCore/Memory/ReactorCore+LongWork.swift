@@ -39,7 +39,9 @@ extension ReactorCore {
     /// Queues a read that its group has allowed.
     func readLater(_ request: GroupRequest, in group: LocalGroup, now: MachineTime) {
         let allowedAt = group.replica.applied
-        let bytes = memory.limit == 0 ? 0 : group.replica.inspect { request.action.copiedBytes(in: $0.machine) }
+        let bytes =
+            memory.limit == 0
+            ? 0 : group.replica.inspect { request.action.copiedBytes(in: $0.machine) }
         readLater(for: request.target, copying: bytes) { [unowned self] in
             // The replica may have been dropped meanwhile, or may be loading a snapshot.
             guard group.replica.applied >= allowedAt, group.replica.hasState else {
@@ -55,9 +57,17 @@ extension ReactorCore {
     }
 
     /// `bytes` is the most memory that the read copies; `nil` if that is not known.
-    package func readLater(for target: ReplyTarget, copying bytes: Int?, _ start: @escaping () -> LongRead?) {
-        guard memory.longReads.waiting.count < Limits.longReadsMax else { return refuseLongRead(target) }
-        memory.longReads.waiting.append(LongReads.Read(target: target, tick: ticks, copiedBytes: bytes, start: start))
+    package func readLater(
+        for target: ReplyTarget,
+        copying bytes: Int?,
+        _ start: @escaping () -> LongRead?
+    ) {
+        guard memory.longReads.waiting.count < Limits.longReadsMax else {
+            return refuseLongRead(target)
+        }
+        memory.longReads.waiting.append(
+            LongReads.Read(target: target, tick: ticks, copiedBytes: bytes, start: start)
+        )
         continueLongReads()
     }
 
@@ -69,7 +79,9 @@ extension ReactorCore {
             refuseLongRead(memory.longReads.waiting.removeFirst().target)
         }
         // Give the clients time to take the replies that are waiting.
-        guard !memory.permissions.slowsClients || ticks - memory.longReads.lastEndTick >= Limits.longReadPauseTicks
+        guard
+            !memory.permissions.slowsClients
+                || ticks - memory.longReads.lastEndTick >= Limits.longReadPauseTicks
         else { return }
         while !memory.longReads.isRunning, !isStopped, let read = takeLongRead() {
             let isGone = read.target.reactor == index && view.clients[read.target.connection] == nil

@@ -71,7 +71,10 @@ extension ReactorCore {
     private func shrinkLargestLog() {
         let largest = shared.memory.withLockedValue { governor in
             for case let group? in groups {
-                governor.record(group.replica.inspect { $0.logUse }, ofGroup: Int(group.id.rawValue))
+                governor.record(
+                    group.replica.inspect { $0.logUse },
+                    ofGroup: Int(group.id.rawValue)
+                )
             }
             return governor.groupToShrink
         }

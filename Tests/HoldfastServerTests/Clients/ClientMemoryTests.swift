@@ -20,7 +20,9 @@ struct ClientMemoryTests {
     @Test("above the limit the largest client is closed, once")
     func eviction() {
         var memory = ClientMemory()
-        for (number, bytes, evicted) in [(1, 60, false), (2, 30, false), (3, 20, true), (1, 70, false)] {
+        for (number, bytes, evicted) in [
+            (1, 60, false), (2, 30, false), (3, 20, true), (1, 70, false),
+        ] {
             memory.record(bytes, of: client(UInt64(number)))
             check(memory.shrink(to: 100), evicted ? [client(1)] : [])
         }
@@ -64,7 +66,8 @@ struct ClientMemoryTests {
         }
         #expect(bench.connection.parser.bufferedBytes == (isFirst ? 2 * most : 0))
         #expect(
-            bench.reactor.node.shared.memory.withLockedValue(\.clients.evictedCount) == (isFirst ? 0 : 1)
+            bench.reactor.node.shared.memory.withLockedValue(\.clients.evictedCount)
+                == (isFirst ? 0 : 1)
         )
     }
 

@@ -51,12 +51,15 @@ struct MemoryWatchTests {
     }
 
     /// Returns what `read` finds on a host with these files, besides a group without limits.
-    private func limit(_ membership: String, _ files: [String: String], _ read: (HostLimits) -> Int) throws -> Int {
+    private func limit(_ membership: String, _ files: [String: String], _ read: (HostLimits) -> Int)
+        throws -> Int
+    {
         let root = NSTemporaryDirectory() + "holdfast-memory-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: root) }
         let others = [
             "proc/self/cgroup": membership, "sys/fs/cgroup/a/b/memory.max": "max",
-            "sys/fs/cgroup/a/b/cpu.max": "max 100000", "proc/self/status": "Cpus_allowed:\tff,ffffffff",
+            "sys/fs/cgroup/a/b/cpu.max": "max 100000",
+            "proc/self/status": "Cpus_allowed:\tff,ffffffff",
         ]
         for (path, text) in others.merging(files, uniquingKeysWith: { $1 }) {
             let url = URL(fileURLWithPath: "\(root)/\(path)")

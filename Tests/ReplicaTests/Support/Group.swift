@@ -253,7 +253,8 @@ struct Group {
         if replica.applied > replica.raft.commit { fail("node \(index + 1) applies too early") }
         let isWaiting = members[index].work.contains { if case .run = $0 { true } else { false } }
         if replica.applied < replica.raft.commit, !members[index].isUnfinished, !isWaiting,
-            replica.hasState, !replica.isSlowed || replica.memoryLimit?.permissions.copiedBytes == .max
+            replica.hasState,
+            !replica.isSlowed || replica.memoryLimit?.permissions.copiedBytes == .max
         {
             fail("node \(index + 1) applies too late")
         }

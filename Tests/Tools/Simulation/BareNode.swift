@@ -47,7 +47,12 @@ class BareNode: SimulatedReactor {
                 entries: disk.entries
             )
             let machine = StateMachine(seed: HashSeed(low: 1, high: 2), level: .latest)
-            return Replica(group: GroupID(UInt16(number)), raft: raft, machine: machine, tuning: tuning)
+            return Replica(
+                group: GroupID(UInt16(number)),
+                raft: raft,
+                machine: machine,
+                tuning: tuning
+            )
         }
         super.init(
             replicas,
@@ -101,7 +106,9 @@ class BareNode: SimulatedReactor {
     }
 
     override func post(_ message: Message, of group: GroupID) {
-        cluster.send(from: self, to: message.to) { $0.core.receive(message, for: group, at: $0.now) }
+        cluster.send(from: self, to: message.to) {
+            $0.core.receive(message, for: group, at: $0.now)
+        }
     }
 
     override func sendVitals() {

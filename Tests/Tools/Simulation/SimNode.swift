@@ -129,7 +129,10 @@ final class Process: SimulatedReactor {
                 commit: options.tuning.pendingTicks,
                 diskStall: options.diskStallTicks
             ),
-            clock: SteadyClock(startingAt: node.clock.wallTime(at: now), node.clock.instant(at: now)),
+            clock: SteadyClock(
+                startingAt: node.clock.wallTime(at: now),
+                node.clock.instant(at: now)
+            ),
             seed: node.starts
         )
         core.markDirty(group)

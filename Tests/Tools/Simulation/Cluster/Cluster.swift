@@ -28,7 +28,13 @@ final class Cluster {
     static let electionTicks = 10
     static let patienceTicks = electionTicks / 2
     static let parkingTicks = 40
-    static let timeouts = Timeouts(tickMilliseconds: Int(tick / Time.millisecond), election: electionTicks, parking: parkingTicks, commit: parkingTicks, diskStall: 60)
+    static let timeouts = Timeouts(
+        tickMilliseconds: Int(tick / Time.millisecond),
+        election: electionTicks,
+        parking: parkingTicks,
+        commit: parkingTicks,
+        diskStall: 60
+    )
 
     private static let faultsEnd = 7 * Time.second
     static let healedAt = faultsEnd + 2 * Time.second

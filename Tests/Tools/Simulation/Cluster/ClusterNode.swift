@@ -48,7 +48,12 @@ final class ClusterNode: SimulatedReactor {
         after(cluster.random.below(Cluster.tick), tick)
     }
 
-    private static func recover(_ disk: PlainDisk, of number: Int, at id: NodeID, in cluster: Cluster)
+    private static func recover(
+        _ disk: PlainDisk,
+        of number: Int,
+        at id: NodeID,
+        in cluster: Cluster
+    )
         -> Replica
     {
         var machine = Work.initialStateMachine()
@@ -145,11 +150,17 @@ final class ClusterNode: SimulatedReactor {
     override func executeEffects(of group: LocalGroup) {
         if let reason = group.effects.stop { cluster.fail("\(id.rawValue) stops: \(reason)") }
         if group.replica.isSlowed { cluster.counts[.slowedTurns] += 1 }
-        cluster.counts[.confirmations] += UInt64(group.effects.answers.count { _, answer in
-            if case .validated(let validation, _) = answer { return validation.isUnconfirmed }
-            if case .applied(let outcome) = answer, case .needsConfirmation = StepResult(outcome, reply: .null) { return true }
-            return false
-        })
+        cluster.counts[.confirmations] += UInt64(
+            group.effects.answers.count { _, answer in
+                if case .validated(let validation, _) = answer { return validation.isUnconfirmed }
+                if case .applied(let outcome) = answer,
+                    case .needsConfirmation = StepResult(outcome, reply: .null)
+                {
+                    return true
+                }
+                return false
+            }
+        )
         cluster.observe(group.replica, group.effects.publications)
         if let batch = group.effects.persist {
             after(cluster.latency()) { [self] in
@@ -158,7 +169,9 @@ final class ClusterNode: SimulatedReactor {
             }
         }
         guard let leader = group.effects.leadership.map(\.leader) else { return }
-        cluster.log("\(id.rawValue): group \(group.id.rawValue) has leader \(leader?.rawValue ?? 0)")
+        cluster.log(
+            "\(id.rawValue): group \(group.id.rawValue) has leader \(leader?.rawValue ?? 0)"
+        )
         core.directory.update(group.id, members: cluster.ids, leader: leader, at: now)
     }
 

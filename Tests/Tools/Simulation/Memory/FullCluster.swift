@@ -56,12 +56,17 @@ final class FullCluster: BareCluster {
         hostBytes = load == .smallHost ? limit * 7 / 4 : 2 * limit
         roundedPercent = random.pick([100, 112, 125])
         keysPerGroup = limit * 85 / 100 / (Self.valueBytes + 100) / groupCount
-        rewrittenKeys = min(keysPerGroup, random.between(50...100) * Self.mebibyte / Self.valueBytes)
+        rewrittenKeys = min(
+            keysPerGroup,
+            random.between(50...100) * Self.mebibyte / Self.valueBytes
+        )
         self.load = load
         super.init(nodeCount: 3, random: random)
         let bytes = self.random.between(3...12) * limit / 256
         let isSlow = load == .slowFollower || load == .neededFollower
-        nodes = ids.map { FullNode($0, in: self, snapshotBytes: isSlow && $0 == ids[2] ? bytes / 3 : bytes) }
+        nodes = ids.map {
+            FullNode($0, in: self, snapshotBytes: isSlow && $0 == ids[2] ? bytes / 3 : bytes)
+        }
     }
 
     var rewrittenBytes: Int { rewrittenKeys * Self.valueBytes }
@@ -100,7 +105,9 @@ final class FullCluster: BareCluster {
     func check(_ residentBytes: Int, of id: NodeID) {
         peak = max(peak, residentBytes)
         guard residentBytes >= hostBytes / 10 * 9 else { return }
-        fail("node \(id.rawValue) has \(residentBytes / Self.mebibyte) of \(hostBytes / Self.mebibyte) MiB")
+        fail(
+            "node \(id.rawValue) has \(residentBytes / Self.mebibyte) of \(hostBytes / Self.mebibyte) MiB"
+        )
     }
 
     private var haveSameStates: Bool {
@@ -111,7 +118,12 @@ final class FullCluster: BareCluster {
     // MARK: Clients
 
     /// Sends a write to a group's leader, as soon as there is one.
-    private func write(_ command: Command, of client: Int, to group: Int, then: @escaping (Answer) -> Void) {
+    private func write(
+        _ command: Command,
+        of client: Int,
+        to group: Int,
+        then: @escaping (Answer) -> Void
+    ) {
         guard now < Self.loadEnd else { return }
         guard let leader = leader(of: group) as? FullNode else {
             return after(50) { self.write(command, of: client, to: group, then: then) }
@@ -121,7 +133,10 @@ final class FullCluster: BareCluster {
 
     private func set(_ key: Int) -> Command {
         // No two values are similar, or only their difference would be logged.
-        let value = ArraySlice(repeating: UInt8(truncatingIfNeeded: random.next()), count: Self.valueBytes)
+        let value = ArraySlice(
+            repeating: UInt8(truncatingIfNeeded: random.next()),
+            count: Self.valueBytes
+        )
         return .call(Call(plain: "SET", "\(key)", value: value))
     }
 

@@ -48,7 +48,8 @@ final class FullNode: BareNode {
     private var residentBytes: Int {
         groups.reduce(full.otherBytes + copiedBytes + buffers.values.reduce(0, +)) { sum, group in
             group.replica.inspect { replica in
-                let records = replica.machine.memoryBytes + replica.machine.keyspace.records.pinned.bytes
+                let records =
+                    replica.machine.memoryBytes + replica.machine.keyspace.records.pinned.bytes
                 let log = replica.raft.log
                 return log.slice(after: log.base.index, through: log.last.index)
                     .reduce(sum + records * full.roundedPercent / 100) { $0 + $1.payloadBytes }
@@ -67,7 +68,8 @@ final class FullNode: BareNode {
     override func tick() {
         super.tick()
         guard !snapshots.isEmpty else { return }
-        snapshots[0].rest -= core.memory.permissions.hurriesSnapshots ? snapshotBytes : snapshotBytes / 2
+        snapshots[0].rest -=
+            core.memory.permissions.hurriesSnapshots ? snapshotBytes : snapshotBytes / 2
         guard snapshots[0].rest <= 0 else { return }
         full.check(residentBytes, of: id)
         let (group, capture, _) = snapshots.removeFirst()

@@ -81,7 +81,8 @@ final class SickCluster: BareCluster {
         }
         advance(to: Self.sickness.upperBound)
         // A restart needs two elections, and a vote can be split.
-        let elections = Self.groups.map { node(other).raft($0).term.rawValue - first[$0] }.max() ?? 0
+        let elections =
+            Self.groups.map { node(other).raft($0).term.rawValue - first[$0] }.max() ?? 0
         if fault.restartCount > 0, elections > 6 * fault.restartCount {
             return "elections keep failing"
         }
@@ -91,7 +92,8 @@ final class SickCluster: BareCluster {
             }
             advance(to: now + 500)
         }
-        return (nodes + ended).first { $0.wasUnfit && ($0.id != sick || fault.ailment == nil) }.map {
+        return (nodes + ended).first { $0.wasUnfit && ($0.id != sick || fault.ailment == nil) }.map
+        {
             "node \($0.id.rawValue) was unfit without a cause"
         }
     }

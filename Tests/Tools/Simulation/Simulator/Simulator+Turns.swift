@@ -111,7 +111,9 @@ extension Simulator {
         case .input(let input): feed(input, node, process)
         case .beginTurn:
             _ = process.core.run(.begin)
-            if process.replica.isLeader, process.group.isDirty { checkStamp(process.core.clock.time, of: node) }
+            if process.replica.isLeader, process.group.isDirty {
+                checkStamp(process.core.clock.time, of: node)
+            }
             process.steps.append(.endTurn)
         case .endTurn: endTurn(node, process)
         case .persist(let batch): persist(batch, node, process)
@@ -139,7 +141,8 @@ extension Simulator {
             core.tick(space: node.diskFaults.space(at: now))
             // As if the node had so many groups that this one may keep no history.
             group.replica.keptHistory[nil] = HistoryBytes()
-        case .frame(.message(_, let message), _): core.receive(message, for: group.id, at: process.now)
+        case .frame(.message(_, let message), _):
+            core.receive(message, for: group.id, at: process.now)
         case .frame(.heartbeats(let heartbeats), _):
             for (_, message) in heartbeats { core.receive(message, for: group.id, at: process.now) }
         case .frame: break
@@ -199,7 +202,9 @@ extension Simulator {
         while let phase = next { next = process.core.run(phase) }
         if !isWhole { checkShortTurn(node, process) }
         // A log that is ahead of the node's clock has a time of its own.
-        if isWhole, process.replica.isLeader, process.replica.time > max(time, NodeClock.correctTime(at: now)) {
+        if isWhole, process.replica.isLeader,
+            process.replica.time > max(time, NodeClock.correctTime(at: now))
+        {
             checkStamp(process.replica.time, of: node)
         }
         if process.replica.machine.level > process.knownPeers.level {
