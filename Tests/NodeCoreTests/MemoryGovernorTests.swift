@@ -56,6 +56,12 @@ struct MemoryGovernorTests {
         #expect(empty.logBytes >> 20 == 19 && empty.appends == .always)
     }
 
+    @Test("a process that is large for other reasons stops no follower for an ordinary snapshot")
+    func manyConnections() {
+        let permissions = full(resident: 900, backlog: 15).permissions.groups
+        #expect(permissions.isFreeing && permissions.appends == .always && permissions.logBytes > 0)
+    }
+
     @Test(
         "clients give way, and take no room from the writes of others",
         arguments: [(380, 128), (416, 100), (436, 80), (480, 36)]
@@ -91,7 +97,7 @@ struct MemoryGovernorTests {
         use.wanted = 120 << 20
         governor.count(use, insteadOf: MemoryUse())
         let permissions = governor.permissions
-        #expect(permissions.groups.logBytes == 0 && permissions.groups.allowsSmallWrites)
+        #expect(permissions.groups.logBytes < 0 && permissions.groups.allowsSmallWrites)
         #expect(permissions.groups.appends == .ifNeeded && permissions.groups.isFreeing)
         #expect(permissions.hurriesSnapshots && permissions.clientBytes >> 20 == 32)
         #expect(!full(resident: 340, backlog: 10).permissions.groups.isFreeing)

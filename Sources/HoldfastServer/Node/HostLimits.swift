@@ -61,7 +61,7 @@ struct HostLimits {
                 )
             else { return [] }
             let names = Self.split(fields[2], at: "/").filter { !$0.isEmpty }.map(Self.text)
-            // A hierarchy with several controllers is mounted by all their names, or linked by each.
+            // A hierarchy of several controllers is mounted by all their names, or linked by each.
             return Set([controller, Self.text(fields[1])]).flatMap { mount in
                 // Ancestors limit a group too, and a container sees its own group as the root.
                 (0...names.count).map {

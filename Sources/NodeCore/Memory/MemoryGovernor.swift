@@ -5,11 +5,10 @@
 // (`LogBudget`), then long work, and last the clients:
 //
 //     permission                 is given
-//     large writes               while the backlog is within its budget, which shrinks with
-//                                `room`, and within the `room` that long work leaves
+//     large writes               while the backlog is within its budget, which shrinks with `room`
 //     snapshots with pauses      while a quarter of that budget is free
-//     a follower's appends       until a quarter beyond it, unless a long command waits; if the
-//                                majority needs them, while the process is within its margin
+//     a follower's appends       until a quarter beyond it; if the majority needs them, until both
+//                                the budget and `room` are used up
 //     small writes               until a quarter beyond the budget, however little `room` there is
 //     a long command or read     if its copies fit the `room` that other long work leaves
 //     long work side by side     if the largest long work would still fit
@@ -152,22 +151,20 @@ package struct MemoryGovernor: Sendable {
         result.slowsClients = clients.bytes > clientBytesMax / 2
         result.movedBytes = fragments > 0 ? .max : 0
         guard limit > 0, let budget else { return result }
-        let (logBytes, quarter) = (budget.room(backlog: use.backlog), budget.bytes / 4)
-        let (isOverrun, isFreeable) = (
-            logBytes < -quarter || use.wanted > 0, use.freeable > quarter
-        )
-        let isBeyondMargin = roomForBacklog < -inFlight && (isOverrun || isFreeable)
-        let longWork = promised + use.wanted
-        result.groups.logBytes = longWork > 0 ? min(logBytes, max(0, room - longWork)) : logBytes
-        result.hurriesSnapshots = result.groups.logBytes < quarter
-        result.groups.appends = isBeyondMargin ? .never : isOverrun ? .ifNeeded : .always
+        let logBytes = budget.room(backlog: use.backlog + use.wanted)
+        let quarter = budget.bytes / 4
+        result.groups.logBytes = logBytes
+        result.hurriesSnapshots = logBytes < quarter
+        if logBytes < -quarter { result.groups.appends = .ifNeeded }
+        if logBytes < 0, roomForBacklog < 0 { result.groups.appends = .never }
         result.groups.allowsSmallWrites =
-            logBytes + wholeBudget - budget.bytes >= -wholeBudget / 4 - inFlight
-        result.groups.copiedBytes = room - promised
-        result.groups.isFreeing = isFreeable
+            budget.room(backlog: use.backlog) - budget.bytes + wholeBudget / 4 * 5 >= -inFlight
+        let copiedBytes = room - promised
+        result.groups.copiedBytes = copiedBytes
+        result.groups.isFreeing = use.freeable > quarter
         result.groups.followingBytes = inFlight / 4
-        if room - promised < largestRead { result.readBytes = max(room - promised, inFlight) }
-        let clientRoom = clients.bytes + room - longWork
+        if copiedBytes < largestRead { result.readBytes = max(copiedBytes, inFlight) }
+        let clientRoom = clients.bytes + copiedBytes - use.wanted
         result.clientBytes = min(clientBytesMax, max(clientBytesKept, clientRoom))
         // A snapshot may pin the old copies.
         result.movedBytes = min(result.movedBytes, max(0, logBytes / 2))

@@ -9,6 +9,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import NodeCore
 @testable import Requests
 
 @Suite("Subscribers of several applications")
@@ -59,7 +60,7 @@ struct SubscribersTests {
             connection.received(&request)
             return connection
         }
-        node.reactor.serveConnections(until: .distantFuture)
+        node.reactor.core.serveConnections(until: .distantFuture)
         return (node, subscribers)
     }
 
@@ -100,7 +101,7 @@ struct SubscribersTests {
             reactor.view.ticks += 21_000 / reactor.node.configuration.timing.tick
         }
         reactor.queue(news(5_000, in: blog))
-        #expect(!reactor.messages.isLong)
+        #expect(reactor.messages.length != .long)
         reactor.deliverMessages(until: .distantFuture)
         #expect(subscribers[1].output.unsentBytes > 5_000)
         node.loop.run()

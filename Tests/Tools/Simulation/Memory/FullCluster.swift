@@ -1,5 +1,5 @@
 // Simulates a nearly full store whose writers outrun its snapshots, with the server's
-// `MemoryGovernor` at a 256th of the real sizes. One more `Load` competes for the memory. It checks:
+// `MemoryGovernor` at a 256th of the real sizes. A further `Load` competes for memory. It checks:
 //
 //     no process reaches nine tenths of its host
 //     large writes are slowed, but never stopped
@@ -28,9 +28,8 @@ final class FullCluster: BareCluster {
     }
 
     static let mebibyte = 4_096
-    private static let loadStart = 5_000
-    private static let loadEnd = 15_000
-    private static let fillers = 8
+    private static let loadStart = 6_000
+    private static let loadEnd = 16_000
     /// Just too large for a small write.
     private static let valueBytes = 4_500
 
@@ -69,6 +68,8 @@ final class FullCluster: BareCluster {
         }
     }
 
+    /// The writers that fill a group side by side.
+    private var fillers: Int { 6 / groupCount }
     var rewrittenBytes: Int { rewrittenKeys * Self.valueBytes }
 
     /// The memory of a process besides its groups, its long work and its clients.
@@ -84,10 +85,10 @@ final class FullCluster: BareCluster {
     func run() -> String? {
         defer { end() }
         advance(to: 2_000)
-        for group in 0..<groupCount { for key in 0..<Self.fillers { fill(group, from: key) } }
+        for group in 0..<groupCount { for key in 0..<fillers { fill(group, from: key) } }
         advance(to: Self.loadStart)
         if load == .neededFollower { nodes[1].core.isStopped = true }
-        for client in 1...12 { save(by: client) }
+        for client in 1...8 { save(by: client) }
         logIn()
         if load == .rewrites { after(1_000, rewrite) }
         if load == .crowd { crowd() }
@@ -105,9 +106,8 @@ final class FullCluster: BareCluster {
     func check(_ residentBytes: Int, of id: NodeID) {
         peak = max(peak, residentBytes)
         guard residentBytes >= hostBytes / 10 * 9 else { return }
-        fail(
-            "node \(id.rawValue) has \(residentBytes / Self.mebibyte) of \(hostBytes / Self.mebibyte) MiB"
-        )
+        let (used, host) = (residentBytes / Self.mebibyte, hostBytes / Self.mebibyte)
+        fail("node \(id.rawValue) has \(used) of \(host) MiB")
     }
 
     private var haveSameStates: Bool {
@@ -142,16 +142,16 @@ final class FullCluster: BareCluster {
 
     private func fill(_ group: Int, from key: Int) {
         guard key < keysPerGroup else { return }
-        write(set(key), of: 100 + key % Self.fillers, to: group) { answer in
+        write(set(key), of: 100 + key % fillers, to: group) { answer in
             guard case .applied = answer else { return self.fill(group, from: key) }
-            self.fill(group, from: key + Self.fillers)
+            self.fill(group, from: key + self.fillers)
         }
     }
 
     private func save(by client: Int) {
         write(set(random.below(keysPerGroup)), of: client, to: random.below(groupCount)) { [self] in
             if case .applied = $0 { lastSave = now }
-            after(random.between(10...40)) { self.save(by: client) }
+            after(random.between(1...20)) { self.save(by: client) }
         }
     }
 
