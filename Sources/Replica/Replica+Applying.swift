@@ -114,15 +114,7 @@ extension Replica {
     /// Does the work of an entry before its commands. Returns `false` if it has no room yet.
     private mutating func begin(_ entry: inout EntryInProgress) -> Bool {
         let commands = entry.commands
-        if let permissions = memoryLimit?.permissions, let long = tuning.stepsPerCommandMax,
-            !entry.room.admits(
-                commands,
-                longSteps: long,
-                permissions: permissions,
-                at: ticks,
-                in: machine
-            )
-        {
+        guard hasRoom(for: &entry) else {
             onApply?(.paused)
             return false
         }

@@ -63,6 +63,24 @@ extension Replica {
         return currentEntry?.room.admits(following: bytes, permissions) == false
     }
 
+    /// Whether an entry may begin. While it waits, its group's log does not grow, so one snapshot
+    /// frees all of that, however small a part of the budget it is.
+    mutating func hasRoom(for entry: inout EntryInProgress) -> Bool {
+        guard var permissions = memoryLimit?.permissions, let long = tuning.stepsPerCommandMax
+        else { return true }
+        if entry.room.hasWaited, snapshots.heldLogBytes(at: applied) > permissions.followingBytes {
+            if !snapshots.isStoring { shrinkLog() }
+            permissions.isFreeing = true
+        }
+        return entry.room.admits(
+            entry.commands,
+            longSteps: long,
+            permissions: permissions,
+            at: ticks,
+            in: machine
+        )
+    }
+
     private var reserved: Reservation {
         var sum = proposals.reserved(in: raft.term)
         if let current = currentEntry?.waiters.reserved { sum += current }

@@ -89,6 +89,17 @@ struct EntryRoomTests {
         expectEqualMachines(&group)
     }
 
+    @Test("an entry that does not fit first frees its own group's log")
+    mutating func ownLog() throws {
+        var limit = Self.short
+        (limit.permissions.isFreeing, limit.permissions.followingBytes) = (false, Self.length / 2)
+        set(limit, at: leader)
+        let before = group[leader].applied
+        _ = group.submit(.write(try appends()), at: leader)
+        pass(ticks: 20)
+        #expect(appended(at: leader) == 30 && group[leader].raft.snapshot.position.index == before)
+    }
+
     @Test("a follower takes only a few entries behind one that waits")
     mutating func following() throws {
         var limit = Self.short
