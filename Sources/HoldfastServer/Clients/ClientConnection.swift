@@ -400,7 +400,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         guard bytes != countedBytes, phase != .closed else { return }
         if bytes < countedBytes, pipeline.isEmpty { reactor.core.endLargeRequest(of: id) }
         countedBytes = bytes
-        reactor.core.record(bytes, heldBy: clientID)
+        reactor.core.record(bytes, heldBy: clientID, in: state.application.index)
     }
 
     func evict(limit: Int) {

@@ -3,10 +3,12 @@
 //
 //     above half of the limit    clients that hold much wait, and large reads slow down;
 //                                a client that stalls within a large request is closed
-//     above the limit            the client that holds most is closed
+//     above the limit            the largest client of the application that holds most is closed
 //
 // `MemoryGovernor` sets that limit. It is apart from the limit on data, so that a client that does
 // not read cannot stop the logins.
+
+import StateMachine
 
 /// A connection among those of all reactors.
 package struct ClientID: Hashable, Sendable {
@@ -20,22 +22,23 @@ package struct ClientID: Hashable, Sendable {
 
 /// What each client holds, unless that is only a few KiB.
 package struct ClientMemory: Sendable {
-    private var held: [ClientID: Int] = [:]
+    private var held: [ClientID: (bytes: Int, application: Int)] = [:]
     /// The clients that are being closed. Their last reports do not count.
     private var closing: Set<ClientID> = []
     package private(set) var bytes = 0
     package private(set) var evictedCount = 0
 
-    mutating func record(_ count: Int, of client: ClientID) {
+    /// `application` is the index of the client's.
+    mutating func record(_ count: Int, of client: ClientID, in application: Int = 0) {
         guard !closing.contains(client) else { return }
-        bytes += count - (held[client] ?? 0)
-        held[client] = count > 0 ? count : nil
+        bytes += count - (held[client]?.bytes ?? 0)
+        held[client] = count > 0 ? (count, application) : nil
     }
 
     /// Returns the clients to close, so that the rest fit `limit`.
     mutating func shrink(to limit: Int) -> [ClientID] {
         var evicted: [ClientID] = []
-        while bytes > limit, let largest = held.max(by: Self.isSmaller)?.key {
+        while bytes > limit, let largest {
             evict(largest)
             evicted.append(largest)
         }
@@ -43,17 +46,22 @@ package struct ClientMemory: Sendable {
     }
 
     /// The order of the dictionary must not decide between equals.
-    private static func isSmaller(_ one: (ClientID, Int), _ other: (ClientID, Int)) -> Bool {
-        (one.1, one.0.connection, one.0.reactor) < (other.1, other.0.connection, other.0.reactor)
+    private var largest: ClientID? {
+        var sums = Array(repeating: 0, count: ApplicationID.count)
+        for client in held.values { sums[client.application] += client.bytes }
+        return held.max {
+            (sums[$0.value.application], $0.value.bytes, $0.key.connection, $0.key.reactor)
+                < (sums[$1.value.application], $1.value.bytes, $1.key.connection, $1.key.reactor)
+        }?.key
     }
 
     package mutating func evict(_ client: ClientID) {
-        bytes -= held.removeValue(forKey: client) ?? 0
+        bytes -= held.removeValue(forKey: client)?.bytes ?? 0
         if closing.insert(client).inserted { evictedCount += 1 }
     }
 
     package mutating func closed(_ client: ClientID) {
-        bytes -= held.removeValue(forKey: client) ?? 0
+        bytes -= held.removeValue(forKey: client)?.bytes ?? 0
         closing.remove(client)
     }
 }

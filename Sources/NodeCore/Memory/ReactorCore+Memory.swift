@@ -84,8 +84,8 @@ extension ReactorCore {
     // MARK: Clients
 
     /// Records what a client holds, and closes the largest clients if all hold too much.
-    package func record(_ bytes: Int, heldBy client: ClientID) {
-        fitClients { $0.record(bytes, of: client) }
+    package func record(_ bytes: Int, heldBy client: ClientID, in application: Int = 0) {
+        fitClients { $0.record(bytes, of: client, in: application) }
     }
 
     private func fitClients(after change: (inout ClientMemory) -> Void) {

@@ -32,6 +32,14 @@ struct ClientMemoryTests {
         #expect(memory.evictedCount == 1)
     }
 
+    @Test("many small clients of one application do not get another's larger one closed")
+    func applications() {
+        var memory = ClientMemory()
+        memory.record(30, of: client(1), in: 1)
+        for number in 2...10 { memory.record(10, of: client(UInt64(number)), in: 2) }
+        check(memory.shrink(to: 100), [client(10), client(9)])
+    }
+
     @Test("large requests take turns, and a client that stalls loses its turn")
     func gate() {
         var gate = LargeRequestGate()
