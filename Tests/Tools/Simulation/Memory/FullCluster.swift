@@ -45,6 +45,8 @@ final class FullCluster: BareCluster {
     private let keysPerGroup: Int
     private let rewrittenKeys: Int
     private var lastSave = 0
+    /// For how long large writes may wait.
+    private var waitMax = 8_000
     private(set) var peak = 0
 
     init(seed: UInt64, load: Load? = nil) {
@@ -63,6 +65,8 @@ final class FullCluster: BareCluster {
         super.init(nodeCount: 3, random: random)
         let bytes = self.random.between(3...12) * limit / 256
         let isSlow = load == .slowFollower || load == .neededFollower
+        // Commits may then wait for a whole snapshot of that follower.
+        if load == .neededFollower { waitMax += limit / (bytes / 3) * 50 }
         nodes = ids.map {
             FullNode($0, in: self, snapshotBytes: isSlow && $0 == ids[2] ? bytes / 3 : bytes)
         }
@@ -94,7 +98,7 @@ final class FullCluster: BareCluster {
         if load == .crowd { crowd() }
         while now < Self.loadEnd, failure == nil {
             advance(to: now + 500)
-            if now - max(lastSave, Self.loadStart) > 8_000 { fail("large writes have stopped") }
+            if now - max(lastSave, Self.loadStart) > waitMax { fail("large writes have stopped") }
         }
         while failure == nil, !haveSameStates {
             if now > Self.loadEnd + 60_000 { fail("the nodes do not reach the same state") }
