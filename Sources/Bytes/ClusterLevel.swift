@@ -13,8 +13,9 @@ package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
     package static let third = ClusterLevel(rawValue: 3)
     package static let fourth = ClusterLevel(rawValue: 4)
     package static let fifth = ClusterLevel(rawValue: 5)
+    package static let sixth = ClusterLevel(rawValue: 6)
     /// The highest level that this build supports. It supports all lower ones too.
-    package static let latest = fifth
+    package static let latest = sixth
 
     package static func < (left: ClusterLevel, right: ClusterLevel) -> Bool {
         left.rawValue < right.rawValue
@@ -85,4 +86,9 @@ extension ClusterLevel {
     package static var touchIntervals: Self { fifth }
     /// An application can get its databases and its users in one step.
     package static var jointMoves: Self { fifth }
+
+    /// A leader's messages carry the group's time.
+    package static var groupClocks: Self { sixth }
+    /// A patch that lacks its base removes the outdated value.
+    package static var strictPatches: Self { sixth }
 }

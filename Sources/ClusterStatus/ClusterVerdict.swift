@@ -180,6 +180,17 @@ extension ClusterStatus {
                     + "docs/operations/start.md"
             )
         }
+        if let behind = members.map(\.loggedSecondsBehind).max(), behind >= secondsMin {
+            warnings.append(
+                "the cluster's time is \(behind) s behind the clocks, so timeouts take half as "
+                    + "long until it has caught up: see docs/operations/start.md"
+            )
+        }
+        if let apart = members.map(\.clockDisputeSeconds).max(), apart >= secondsMin {
+            warnings.append(
+                "the machines' clocks disagree by \(apart) s, and no majority decides: check each"
+            )
+        }
         return warnings
     }
 

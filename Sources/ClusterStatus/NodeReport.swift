@@ -29,6 +29,10 @@ package struct NodeReport: Sendable {
     /// How far the host's clock, and the time in any log, is ahead of the clocks of most hosts.
     package var clockOffsetSeconds = 0
     package var loggedSecondsAhead = 0
+    /// How far the time of any group that the node leads is behind those clocks.
+    package var loggedSecondsBehind = 0
+    /// How far the hosts' clocks are apart, if no majority agrees.
+    package var clockDisputeSeconds = 0
 
     package var ailment: Ailment?
     /// The names of the peers to which the node has a bad link.
@@ -225,6 +229,10 @@ extension NodeReport {
         if loggedSecondsAhead > 0 {
             lines.append("logged_time_ahead_seconds:\(loggedSecondsAhead)")
         }
+        if loggedSecondsBehind > 0 {
+            lines.append("logged_time_behind_seconds:\(loggedSecondsBehind)")
+        }
+        if clockDisputeSeconds > 0 { lines.append("clock_dispute_seconds:\(clockDisputeSeconds)") }
         if let ailment { lines.append("unfit:\(ailment.name)") }
         if !badLinks.isEmpty { lines.append("bad_links:\(badLinks.joined(separator: ","))") }
         if lastLogoutList > 0 { lines.append("last_logout_list_time:\(lastLogoutList)") }
@@ -272,8 +280,7 @@ extension NodeReport {
         clusterID = info["cluster_id"] ?? ""
         uptimeSeconds = Int64(info.number("uptime_in_seconds"))
         uptimeMilliseconds = info["uptime_in_milliseconds"].flatMap { UInt64($0) }
-        clockOffsetSeconds = info["clock_offset_seconds"].flatMap { Int($0) } ?? 0
-        loggedSecondsAhead = info.number("logged_time_ahead_seconds")
+        readClocks(info)
         clients.connected = info.number("connected_clients")
         clients.max = info.number("maxclients")
         clients.accepted = info.number("total_connections_received")
@@ -325,6 +332,13 @@ extension NodeReport {
         }
         events = Self.counts(info["events"])
         groups = info.groups.map { Group($0) }
+    }
+
+    private mutating func readClocks(_ info: InfoReply) {
+        clockOffsetSeconds = info["clock_offset_seconds"].flatMap { Int($0) } ?? 0
+        loggedSecondsAhead = info.number("logged_time_ahead_seconds")
+        loggedSecondsBehind = info.number("logged_time_behind_seconds")
+        clockDisputeSeconds = info.number("clock_dispute_seconds")
     }
 
     private static func counts(_ text: String?) -> [String: UInt64] {

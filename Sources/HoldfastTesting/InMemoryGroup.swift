@@ -49,8 +49,7 @@ struct InMemoryGroup {
             case .multiGroup(let operation):
                 let groups = Join.Groups(count: 1, served: [0], allowsManySlots: true, cluster: 0)
                 // The clock may stand still, so the entry's index orders the changes of a policy.
-                let revision = MachineTime(millisecondsSince1970: index + 1)
-                let join = try Join(operation, frame, in: groups, now: revision)
+                let join = try Join(operation, frame, in: groups, revision: index + 1)
                 return JoinPlan(join).run { execute($0.action).reply }
             }
         } catch {

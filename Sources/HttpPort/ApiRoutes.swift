@@ -76,7 +76,7 @@ struct ApiRoutes {
         } body: { reply throws(Problem) in
             try endpoint.body(
                 for: reply,
-                now: WallClock.microseconds() / 1_000,
+                now: node.agreedMilliseconds,
                 cacheTime: exchange.server.nodeAndGateway?.gateway.introspectionCache
             )
         }

@@ -52,8 +52,9 @@ package final class ReactorCore {
     package let groups: [LocalGroup?]
     /// The host keeps it up to date for this reactor's groups.
     package var directory: GroupDirectory
-    /// The time of day that the groups led here write into their logs.
-    package var clock: SteadyClock
+    package var hostClocks = HostClocks()
+    /// What the hosts' clocks showed at the last tick or report.
+    package private(set) lazy var hostsTime = compareClocks()
     package var balance = LeaderBalance()
     package var memory = ReactorMemory()
     /// Searching so few is faster than hashing an id.
@@ -89,10 +90,9 @@ package final class ReactorCore {
         _ view: NodeView,
         _ shared: SharedState,
         _ directory: GroupDirectory,
-        replicas: [Replica],
-        clock: SteadyClock
+        replicas: [Replica]
     ) {
-        (self.view, self.shared, self.directory, self.clock) = (view, shared, directory, clock)
+        (self.view, self.shared, self.directory) = (view, shared, directory)
         outgoing = Array(repeating: Outbox(), count: shared.reactorCount)
         groups = replicas.map {
             directory[$0.group].reactor == view.index ? LocalGroup($0, view) : nil
@@ -112,6 +112,7 @@ package final class ReactorCore {
     package func tick(space: SpaceLevel) {
         view.ticks += 1
         checkForPause(at: host.now)
+        hostsTime = compareClocks()
         balance.judgement = shared.fitness.withLockedValue(\.judgement)
         for case let group? in groups {
             group.replica.space = space
@@ -139,6 +140,17 @@ package final class ReactorCore {
             return
         }
         take(local.replica.receive(message, at: now), for: local)
+    }
+
+    /// Notes the time of a peer's host, which arrived at `now`.
+    package func receive(_ time: HostTime, from peer: NodeID, at now: Instant) {
+        hostClocks.record(time, of: peer, at: now)
+        hostsTime = compareClocks()
+    }
+
+    private func compareClocks() -> HostsTime {
+        let nodes = 1 + peers.count(where: \.isMember)
+        return hostClocks.compare(with: host.timeOfDay, at: host.now, nodes: nodes)
     }
 
     /// Notes that a group's latest write is durable.

@@ -3,13 +3,13 @@
 
 import Commands
 import HoldfastWire
-package import Keyspace
 package import RaftCore
 package import Replica
 package import Requests
 
 package protocol ReactorHost: RequestHost {
     var core: ReactorCore { get }
+    var timeOfDay: HostTime { get }
 
     // MARK: Turns
 
@@ -65,13 +65,14 @@ package protocol ReactorHost: RequestHost {
 
     // MARK: Subscribers
 
-    /// See `Replica.publishesSince`.
-    var publishesSince: MachineTime? { get }
+    var hasSubscribers: Bool { get }
     /// Delivers messages for at most about `time` nanoseconds, and returns what remains.
     func deliverMessages(for time: UInt64) -> QueueLength
 }
 
 extension ReactorHost {
+    package var agreedTime: HostTime { core.hostsTime.corrected(timeOfDay, at: now) }
+
     package func lookUp(_ request: ClientRequest, in group: GroupID, suitsFollower: Bool) -> Bool {
         core.lookUp(request, in: group, suitsFollower: suitsFollower)
     }

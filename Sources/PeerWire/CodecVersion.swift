@@ -28,8 +28,10 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     case v4 = 4
     /// Adds vitals.
     case v5 = 5
+    /// Adds the group's time to messages.
+    case v6 = 6
 
-    package static let latest = CodecVersion.v5
+    package static let latest = CodecVersion.v6
 
     package static func < (left: CodecVersion, right: CodecVersion) -> Bool {
         left.rawValue < right.rawValue

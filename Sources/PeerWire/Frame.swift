@@ -2,7 +2,7 @@
 //
 //      4 bytes   length of what follows the checksum
 //      4 bytes   CRC-32C of what follows
-//      1 byte    codec version: 1 to 5
+//      1 byte    codec version: 1 to 6
 //      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (from 2),
 //                vitals (from 5)
 //     16 bytes   cluster id
@@ -13,7 +13,8 @@
 //     hello        node:8 | number of groups:2
 //     message      group:2 | the Raft message (MessageEncoding.swift)
 //     heartbeats   from | to | count | beats | count | answers, and from version 3: count | reads
-//       beat       group | term | commit | round, and from version 3: isForLease:1
+//       beat       group | term | commit | round, and from version 3: isForLease:1,
+//                  and from version 6: group time (MessageEncoding.swift)
 //       answer     group | term | round
 //       read       group | term | BodyTag:1 | the fields of a readRequest or readResponse
 //     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none),
@@ -123,11 +124,13 @@ package struct Heartbeats: Hashable, Sendable {
         package var group: GroupID
         package var term: Term
         package var heartbeat: Heartbeat
+        package var time: GroupTime?
 
-        package init(group: GroupID, term: Term, heartbeat: Heartbeat) {
+        package init(group: GroupID, term: Term, heartbeat: Heartbeat, time: GroupTime? = nil) {
             self.group = group
             self.term = term
             self.heartbeat = heartbeat
+            self.time = time
         }
     }
 
@@ -185,7 +188,8 @@ extension Heartbeats: RandomAccessCollection {
         if position < beats.count {
             let beat = beats[position]
             let body = Message.Body.heartbeat(beat.heartbeat)
-            return (beat.group, Message(from: from, to: to, term: beat.term, body: body))
+            let message = Message(from: from, to: to, term: beat.term, body: body, time: beat.time)
+            return (beat.group, message)
         }
         if position >= beats.count + answers.count {
             let read = reads[position - beats.count - answers.count]

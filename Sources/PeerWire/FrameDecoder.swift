@@ -186,7 +186,10 @@ package struct FrameDecoder: Sendable {
             let commit = try reader.readLogIndex()
             var heartbeat = Heartbeat(commit: commit, round: try reader.readRound())
             if version >= .v3 { heartbeat.isForLease = try reader.readFlag() }
-            heartbeats.beats.append(.init(group: group, term: term, heartbeat: heartbeat))
+            let time = try reader.readTime(version)
+            heartbeats.beats.append(
+                .init(group: group, term: term, heartbeat: heartbeat, time: time)
+            )
         }
         let answerCount = try reader.readCount(limit: Limits.heartbeatsMax)
         if answerCount > 0 {

@@ -68,7 +68,9 @@ package struct FrameEncoder: Sendable {
         switch message.body {
         case .heartbeat(let heartbeat):
             flushHeartbeatsIfNeeded(for: message, into: &buffer)
-            deferred.beats.append(.init(group: group, term: message.term, heartbeat: heartbeat))
+            deferred.beats.append(
+                .init(group: group, term: message.term, heartbeat: heartbeat, time: message.time)
+            )
             return .deferred
         case .heartbeatResponse(let response):
             flushHeartbeatsIfNeeded(for: message, into: &buffer)
@@ -200,7 +202,7 @@ package struct FrameEncoder: Sendable {
         begin(.message, version)
         scratch.write(cluster)
         scratch.write(group.rawValue)
-        scratch.write(message)
+        scratch.write(message, version)
         finish(into: &buffer)
     }
 
@@ -242,6 +244,7 @@ extension ByteWriter {
             writeVarint(beat.heartbeat.commit.rawValue)
             writeVarint(beat.heartbeat.round.rawValue)
             if version >= .v3 { write(beat.heartbeat.isForLease) }
+            if version >= .v6 { write(beat.time) }
         }
         writeCount(heartbeats.answers.count)
         for answer in heartbeats.answers {

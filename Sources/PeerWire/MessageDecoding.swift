@@ -12,7 +12,15 @@ extension ByteReader {
         let from = NodeID(try readVarint())
         let to = NodeID(try readVarint())
         let term = try readTerm()
-        return Message(from: from, to: to, term: term, body: try readTagged(version))
+        let body = try readTagged(version)
+        return Message(from: from, to: to, term: term, body: body, time: try readTime(version))
+    }
+
+    mutating func readTime(_ version: CodecVersion) throws(DecodeError) -> GroupTime? {
+        guard version >= .v6, case let earliest = try readVarint(), earliest > 0 else { return nil }
+        let (latest, overflow) = earliest.addingReportingOverflow(try readVarint())
+        guard !overflow, latest <= Int64.max else { throw .invalid("time out of range") }
+        return GroupTime(term: try readTerm(), earliest: earliest, latest: latest)
     }
 
     mutating func readTagged(_ version: CodecVersion) throws(DecodeError) -> Message.Body {

@@ -4,7 +4,9 @@
 // A field is a varint, unless its size in bytes follows a colon. A [field] starts with its length.
 // A position (marked @) is a term and an index. `Tags.swift` has the values of the tags.
 //
-//     message             from | to | term | BodyTag:1 | the fields of that tag
+//     message             from | to | term | BodyTag:1 | the fields of that tag,
+//                         and from version 6: group time
+//     group time          earliest (0 for none), and unless that is 0: latest - earliest | term
 //
 //     preVoteRequest      proposed term | @last
 //     preVoteResponse     proposed term | granted:1
@@ -33,11 +35,19 @@ import Bytes
 import RaftCore
 
 extension ByteWriter {
-    mutating func write(_ message: Message) {
+    mutating func write(_ message: Message, _ version: CodecVersion) {
         writeVarint(message.from.rawValue)
         writeVarint(message.to.rawValue)
         writeVarint(message.term.rawValue)
         writeTagged(message.body)
+        if version >= .v6 { write(message.time) }
+    }
+
+    mutating func write(_ time: GroupTime?) {
+        writeVarint(time?.earliest ?? 0)
+        guard let time, time.earliest > 0 else { return }
+        writeVarint(time.latest - time.earliest)
+        writeVarint(time.term.rawValue)
     }
 
     mutating func writeTagged(_ body: Message.Body) {

@@ -154,7 +154,18 @@ extension RaftNode {
         for voter in membership.voters where voter != id {
             effects.send.append(envelope(to: voter, .preVoteRequest(request)))
         }
-        if quorum.outcome(of: ballot) == .won { startElection(isTransfer: false, &effects) }
+        if hasWonPreVote, !holdsElection { startElection(isTransfer: false, &effects) }
+    }
+
+    private var hasWonPreVote: Bool { role == .preCandidate && quorum.outcome(of: ballot) == .won }
+
+    /// Whether only `holdElection` keeps this node from starting an election.
+    package var isElectionHeld: Bool { holdsElection && hasWonPreVote }
+
+    /// While the driver is not ready to lead, this node asks for pre-votes, but starts no election.
+    package mutating func holdElection(_ holds: Bool, into effects: inout Effects) {
+        if !holds, isElectionHeld { startElection(isTransfer: false, &effects) }
+        holdsElection = holds
     }
 
     /// Section 5.2: "To begin an election, a follower increments its current term and transitions
@@ -243,9 +254,9 @@ extension RaftNode {
         if response.granted { ballot.forgetRefusal(of: voter) }
         ballot.record(voter, granted: response.granted)
         switch quorum.outcome(of: ballot) {
-        case .won: startElection(isTransfer: false, &effects)
+        case .won where !holdsElection: startElection(isTransfer: false, &effects)
         case .lost where !isSucceeding: becomeFollower(term: term, leader: nil)
-        case .lost, .open: break
+        case .won, .lost, .open: break
         }
     }
 

@@ -8,12 +8,15 @@ package struct Message: Hashable, Sendable {
     /// The sender's term when it created this (Raft section 5.1).
     package var term: Term
     package var body: Body
+    /// Set and read by the driver; Raft ignores it.
+    package var time: GroupTime?
 
-    package init(from: NodeID, to: NodeID, term: Term, body: Body) {
+    package init(from: NodeID, to: NodeID, term: Term, body: Body, time: GroupTime? = nil) {
         self.from = from
         self.to = to
         self.term = term
         self.body = body
+        self.time = time
     }
 
     package enum Body: Hashable, Sendable {
@@ -36,6 +39,21 @@ package struct Message: Hashable, Sendable {
         case lossCheckResponse(LossCheckResponse)
         case readRequest(ReadRequest)
         case readResponse(ReadResponse)
+    }
+}
+
+/// What a node knows of its group's clock: the milliseconds since 1970 that the leader of `term`
+/// has reached at least and at most.
+package struct GroupTime: Hashable, Sendable {
+    package let term: Term
+    package let earliest: UInt64
+    package let latest: UInt64
+
+    /// The limit leaves room to add any uptime.
+    package init(term: Term, earliest: UInt64, latest: UInt64) {
+        self.term = term
+        self.earliest = min(earliest, UInt64(Int64.max))
+        self.latest = min(max(earliest, latest), UInt64(Int64.max))
     }
 }
 

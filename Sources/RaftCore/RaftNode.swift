@@ -64,7 +64,7 @@ package struct RaftNode: Sendable {
     var electionTimeout: Int
     var random: SplitMix64
     /// The time of the current inputs, by this node's clock.
-    var now: Instant
+    package internal(set) var now: Instant
     /// Whether a candidate with a less up-to-date log has sent a PreVote request while this node
     /// had no live leader. Cleared when this node campaigns or receives a message from a leader.
     var sawStaleCandidate = false
@@ -78,6 +78,8 @@ package struct RaftNode: Sendable {
     /// Whether the latest campaign began with a leader's death, so that refusals may be withdrawn.
     var isSucceeding = false
     var earlyPreVote: EarlyPreVote?
+    /// See `holdElection`.
+    var holdsElection = false
 
     /// The leader's state; empty in other roles.
     var leaderState = LeaderState()

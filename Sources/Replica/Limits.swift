@@ -108,4 +108,8 @@ package enum Limits {
     /// After a snapshot is abandoned, a requested one (such as for a follower) waits this many
     /// ticks. The usual cause is a full disk, which an immediate retry would fill again.
     package static let snapshotRetryTicks = 100
+
+    /// After all nodes were down, a group waits so long for a majority of the hosts' clocks to
+    /// agree. The other nodes often start within that time.
+    static let clockWaitMilliseconds: UInt64 = 5_000
 }

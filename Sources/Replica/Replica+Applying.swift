@@ -107,7 +107,7 @@ extension Replica {
             time: decoded.time,
             commands: commands,
             waiters: waiters,
-            publishes: publishesSince.map { decoded.time >= $0 } ?? false
+            publishes: publishes && !isFromBeforeStart(entry.position, stamped: decoded.time)
         )
     }
 

@@ -24,6 +24,7 @@
 //   +Proposing       turns the queued writes into entries
 //   +Reads           serves reads and validations
 //   +Snapshots       creates and loads snapshots
+//   +Time            keeps the group's clock
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
 // confirmed and everything up to it is applied, read a clock, do I/O, or produce output once
@@ -82,8 +83,8 @@ package struct Replica: Sendable {
     package var startsInProtectedMode = false
     /// Whether a new cluster keeps database 0 together. Set only for group 0.
     package var startsTogether = false
-    /// Entries from this time on produce messages for subscribers; `nil` if the node has none.
-    package var publishesSince: MachineTime?
+    /// Whether entries produce messages, because the node has subscribers.
+    package var publishes = false
     /// Receives each step of applying before it runs. It has no influence on the replica.
     package var onApply: (@Sendable (ApplyStep) -> Void)?
     /// The entry at which the previous process died. Its long commands run in the turn: on another
@@ -104,9 +105,13 @@ package struct Replica: Sendable {
     var ticks = 0
     /// The latest reading of the node's monotonic clock.
     var clock = Instant.zero
-    /// The group's time of day in the latest turn: the node's, unless the log is ahead of that.
-    package private(set) var time = MachineTime.zero
-    var loggedTime = SlowClock()
+    /// The monotonic time and the end of the log when the process started.
+    let start: (instant: Instant, last: LogPosition)
+    var groupClock = GroupClock()
+    /// The group's time in the latest turn.
+    package internal(set) var time = MachineTime.zero
+    /// Since when this node could lead, but waits for the hosts' clocks to agree.
+    var clockWaitStart: Instant?
     /// The last period in which this node has proposed an entry only for its time.
     var timeEntryPeriod: Int?
 
@@ -142,6 +147,7 @@ package struct Replica: Sendable {
         self.machine = machine
         self.tuning = tuning
         self.highestLevel = highestLevel
+        start = (raft.now, raft.log.last)
         applied = raft.snapshot.position.index
         committed = applied
         snapshots = SnapshotPolicy(tuning: tuning, snapshotIndex: applied, group: group)
@@ -200,6 +206,7 @@ package struct Replica: Sendable {
         }
         setClock(now)
         raft.step(.received(message), into: &raftEffects)
+        takeTime(from: message)
         return message.isRoutine && !wasSuspected ? turnAfterRoutine : .whole
     }
 
@@ -285,17 +292,12 @@ package struct Replica: Sendable {
     /// Ends a turn: proposes queued writes, applies committed entries, and answers requests. The
     /// driver must execute `effects`, and call `persisted` when their disk write is durable.
     package mutating func endTurn(
-        wallTime: MachineTime,
+        hostsTime: HostsTime,
         monotonicTime: Instant,
         into effects: inout ReplicaEffects
     ) {
         setClock(monotonicTime)
-        loggedTime.advance(to: clock, beside: wallTime)
-        loggedTime.raise(to: machine.time)
-        time = max(wallTime, loggedTime.time)
-        // Only a log that is ahead needs a clock: that of a starting node may still step back.
-        if time == wallTime { loggedTime = SlowClock() }
-        raft.timeOfDay = time.millisecondsSince1970
+        advanceTime(by: hostsTime)
         applyBudget = tuning.appliedPerTurnMax
         stepsBeforeTurn = machine.steps
         admission.weight = 0
@@ -394,6 +396,7 @@ package struct Replica: Sendable {
 
     /// Passes on the effects that only concern the driver.
     private mutating func forwardRaftEffects(_ effects: inout ReplicaEffects) {
+        addTimeToMessages()
         if effects.send.isEmpty {
             swap(&effects.send, &raftEffects.send)
         } else {

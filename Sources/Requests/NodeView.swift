@@ -10,8 +10,9 @@
 package import Bytes
 package import Commands
 package import HoldfastWire
-package import Keyspace
+import Keyspace
 package import RaftCore
+package import Replica
 package import Routing
 package import StateMachine
 
@@ -121,7 +122,8 @@ package final class NodeView {
 /// The rest of a node. A command may deliver its result before it returns.
 package protocol RequestHost: AnyObject {
     var now: Instant { get }
-    var timeOfDay: MachineTime { get }
+    /// The time of this host, unless the others outvote it.
+    var agreedTime: HostTime { get }
     /// Whether the next tick comes too soon to notice the end of a connection before it.
     var isTickNear: Bool { get }
     /// The leaders of all groups, also of those that other reactors run.

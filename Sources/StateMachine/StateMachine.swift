@@ -124,7 +124,9 @@ package struct StateMachine: Sendable {
         defer { settleSessionKeys() }
         switch command {
         case .call(let call): return .reply(keyspace.apply(call))
-        case .patch: return .reply(RESPValue(.missingBase))
+        case .patch(let patch):
+            if level.has(.strictPatches) { keyspace.removeOutdatedValue(of: patch) }
+            return .reply(RESPValue(.missingBase))
         case .oldCall(let call): return .reply(call.run(in: &keyspace))
         case .transaction(let transaction): return .reply(keyspace.apply(transaction))
         case .script(let effects, let reply):

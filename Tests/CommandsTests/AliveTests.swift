@@ -51,7 +51,9 @@ final class AliveTests {
         case .keyed(let step): reply = execute(step)
         case .multiGroup(let operation):
             let all = Join.Groups(count: 2, served: [0, 1], allowsManySlots: true, cluster: 0)
-            reply = JoinPlan(try Join(operation, frame(line), in: all, now: now)).run(with: execute)
+            reply = JoinPlan(try Join(operation, frame(line), in: all, revision: 1)).run(
+                with: execute
+            )
         case .local: throw ErrorReply.syntax
         }
         if let error = reply.asError { throw error }

@@ -20,7 +20,7 @@ struct JoinTests {
             allowsManySlots: allowsManySlots,
             cluster: 1
         )
-        return try Join(operation, request, in: groups, now: MachineTime(millisecondsSince1970: 77))
+        return try Join(operation, request, in: groups, revision: 77)
     }
 
     private func requests(_ join: Join) -> [String] {

@@ -84,6 +84,18 @@ struct ClusterVerdictTests {
         )
     }
 
+    @Test("the verdict blames no node if the clocks disagree, and reports a time that is behind")
+    func disputedClocks() {
+        let lines = ["clock_dispute_seconds:60", "logged_time_behind_seconds:99", ""]
+        let verdict = ClusterVerdict(status(lines.map { "1 2 " + $0 }))
+        #expect(verdict.level == .warning)
+        #expect(
+            verdict.reasons.map { $0.prefix(33) } == [
+                "the cluster's time is 99 s behind", "the machines' clocks disagree by ",
+            ]
+        )
+    }
+
     @Test("a node that its peers refuse is not up, and not counted, whatever it reports itself")
     func refused() {
         let status = status(["1 2 refuses_disks_of:3", "1 2 refuses_disks_of:3", "1 2"])

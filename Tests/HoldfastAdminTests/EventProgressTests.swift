@@ -17,6 +17,12 @@ struct EventProgressTests {
         }
         #expect(since([80, 90]) == 90 * day + 1)
         #expect(since([70]) == 71 * day + 1)
+        let late = EventProgress.completeSince(
+            oldestEvents: [90_000 * day],
+            secondsBehind: 7,
+            now: now
+        )
+        #expect(late.unixSeconds == 90 * day + 8)
         #expect(since([]) == now.unixSeconds)
     }
 

@@ -8,7 +8,7 @@ import Testing
 struct FrameTests {
     @Test(
         "every kind of frame is decoded as it was encoded",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5]
+        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
     )
     func roundTrip(_ version: CodecVersion) throws {
         var buffer = encode(samples(version), version)
@@ -22,7 +22,7 @@ struct FrameTests {
 
     @Test(
         "a frame cut at any byte waits for the rest",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5]
+        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
     )
     func everySplit(_ version: CodecVersion) throws {
         let decoder = FrameDecoder(cluster: cluster)
@@ -41,7 +41,7 @@ struct FrameTests {
 
     @Test(
         "a stream split at any byte is decoded to the same frames",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5]
+        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
     )
     func everyCutOfTheStream(_ version: CodecVersion) throws {
         let frames = samples(version)
@@ -60,7 +60,7 @@ struct FrameTests {
         #expect(cuts > 600)
     }
 
-    @Test("every damaged byte is detected", arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5])
+    @Test("every damaged byte is detected", arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6])
     func damagedBytes(_ version: CodecVersion) {
         let decoder = FrameDecoder(cluster: cluster)
         var random = SplitMix64(11)

@@ -86,7 +86,7 @@ struct HeartbeatTests {
     @Test("one frame for a thousand groups is far smaller than a frame each")
     func size() throws {
         var sizes: [Int] = []
-        for version in [CodecVersion.v1, .v2, .v3, .v4, .v5] {
+        for version in [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6] {
             var turn = Turn(version)
             _ = turn.send((0..<UInt16(1_000)).map(heartbeat))
             turn.encoder.finishTurn(into: &turn.urgent)
@@ -97,7 +97,7 @@ struct HeartbeatTests {
 
     @Test(
         "a heartbeat leaves before the appends of its turn",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5]
+        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
     )
     func beforeAppends(_ version: CodecVersion) throws {
         var turn = Turn(version)

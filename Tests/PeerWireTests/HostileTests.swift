@@ -196,7 +196,7 @@ struct HostileTests {
 
     @Test(
         "random changes with a valid checksum are an error or a frame, never a trap",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5]
+        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
     )
     func fuzz(_ version: CodecVersion) throws {
         let decoder = FrameDecoder(cluster: cluster)

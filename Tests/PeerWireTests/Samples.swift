@@ -122,6 +122,7 @@ func samples(_ version: CodecVersion) -> [Frame] {
     }
     return [.hello(greeting)] + messages + (version == .v1 ? [] : notices)
         + (version < .v3 ? [] : [placedNotice(version)]) + (version < .v5 ? [] : [vitals()])
+        + (version < .v6 ? [] : timedFrames())
 }
 
 private func vitals() -> Frame {
@@ -258,4 +259,16 @@ func crafted(version: UInt8, kind: UInt8, _ content: (inout ByteWriter) -> Void)
     frame.write(UInt32(0))
     frame.write(body.bytes)
     return sealed(frame.bytes)
+}
+
+private func timedFrames() -> [Frame] {
+    let time = GroupTime(term: Term(8), earliest: 1_700_000_000_000, latest: 1_700_000_000_300)
+    var vote = message(.voteResponse(VoteResponse(granted: true)))
+    vote.time = time
+    let heartbeat = Heartbeat(commit: LogIndex(7), round: ReadRound(rawValue: 3))
+    let beat = Heartbeats.Beat(group: GroupID(1), term: Term(9), heartbeat: heartbeat, time: time)
+    return [
+        .message(GroupID(1), vote),
+        .heartbeats(Heartbeats(from: vote.from, to: vote.to, beats: [beat])),
+    ]
 }

@@ -270,7 +270,7 @@ struct VersionTests {
         var read = crafted(version: 2, kind: 2) { $0.write([0, 0, 1, 2, 9, 17]) }
         #expect(throws: DecodeError.unknownTag(17)) { try decoder.next(from: &read) }
         for (version, kind, tag) in [
-            (1, 3, 3), (1, 4, 4), (2, 1, 1), (2, 0, 0), (4, 5, 5), (0, 2, 0), (6, 2, 6),
+            (1, 3, 3), (1, 4, 4), (2, 1, 1), (2, 0, 0), (4, 5, 5), (0, 2, 0), (7, 2, 7),
         ] {
             var buffer = crafted(version: UInt8(version), kind: UInt8(kind)) { writer in
                 writer.write([0, 0, 0, 0])

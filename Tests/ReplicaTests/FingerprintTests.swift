@@ -179,7 +179,8 @@ struct FingerprintTests {
             replica.submit(.read, RequestToken(rawValue: 9_000 + UInt64(token)), into: &effects)
         }
         for _ in 0..<30 { replica.tick(at: .zero, into: &effects) }
-        replica.endTurn(wallTime: group.now, monotonicTime: .zero, into: &effects)
+        let time = group.hostsTime(at: replica.raft.id)
+        replica.endTurn(hostsTime: time, monotonicTime: .zero, into: &effects)
         #expect(effects.stop == .diverged(Group.id, LogIndex(8)))
         #expect(effects.send.isEmpty)
         #expect(effects.answers.isEmpty)

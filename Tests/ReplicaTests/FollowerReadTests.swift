@@ -160,7 +160,7 @@ struct FollowerReadTests {
         var scene = Scene()
         let token = scene.ask(.validate(proof(1)))
         // The request is answered in the turn in which the leader first sees this time.
-        scene.group.members[scene.group.index(of: scene.leader)].ahead = .seconds(seconds)
+        scene.group.members[scene.group.index(of: scene.leader)].extra = .seconds(seconds)
         scene.group.deliver(at: 0)
         scene.group.network.removeAll { if case .readResponse = $0.body { false } else { true } }
         scene.group.settle()
@@ -170,7 +170,7 @@ struct FollowerReadTests {
     @Test
     func aUseThatIsDueIsRedirectedWithoutARound() {
         var scene = Scene()
-        scene.group.advance(by: .seconds(11))
+        scene.group.advance(by: .seconds(12))
         scene.group.tick(scene.follower)
         let token = scene.ask(.validate(proof(1)))
         #expect(scene[token]?.target == scene.leader)

@@ -1,107 +1,75 @@
-// Tests which time a node uses, given its own and its peers' clocks.
-
-import Keyspace
 import RaftCore
-import StateMachine
+import Replica
 import Testing
 
-@testable import Replica
-
-@Suite("The time of most hosts")
+@Suite("The hosts' clocks")
 struct HostClocksTests {
-    private static let hour: Int64 = 3_600_000
+    private static let now = Instant(5_000_000_000)
 
-    private var clock = HostClocks()
-
-    /// Returns the time `offset` milliseconds from now.
-    private static func time(_ offset: Int64) -> MachineTime {
-        MachineTime(millisecondsSince1970: UInt64(1_700_000_000_000 + offset))
+    private static func time(_ milliseconds: Int) -> HostTime {
+        HostTime(millisecondsSince1970: UInt64(1_700_000_000_000 + milliseconds))
     }
 
-    /// Adds a peer's time. Returns the time to use, in milliseconds from now.
-    private mutating func report(
-        _ offset: Int64,
-        from peer: UInt64,
-        own: Int64,
-        nodes: Int = 3
-    ) -> Int64 {
-        let time = clock.receive(
-            Self.time(offset),
-            from: NodeID(peer),
-            own: Self.time(own),
-            at: Instant(7),
-            nodes: nodes
+    /// The first offset is this host's.
+    private static func compare(_ offsets: [Int], nodes: Int) -> HostsTime {
+        var clocks = HostClocks()
+        for (peer, offset) in offsets.enumerated().dropFirst() {
+            clocks.record(time(offset), of: NodeID(UInt64(peer)), at: now)
+        }
+        return clocks.compare(with: time(offsets[0]), at: now, nodes: nodes)
+    }
+
+    @Test(
+        "a majority within two seconds decides, and no other",
+        arguments: [
+            ([55_000, 0, 0], 3, .agreed, 0...100), ([0, 0, -55_000], 3, .agreed, 0...0),
+            ([0, -1_900], 3, .agreed, -1_900...0), ([0, 55_000], 3, .disputed, 0...55_000),
+            ([0, 3_000, 6_000], 3, .disputed, 0...6_000), ([0, 0], 5, .tooFew, 0...0),
+            ([9_000, 9_000, 0, 0], 5, .disputed, 0...9_000),
+            ([0, 9_000, 9_000, 0, 0], 5, .agreed, 0...0),
+            ([0, 0, 9_000, 9_000], 3, .disputed, 0...9_000), ([7], 1, .agreed, 7...7),
+        ] as [([Int], Int, HostsTime.Agreement, ClosedRange<Int>)]
+    )
+    func majority(offsets: [Int], nodes: Int, result: HostsTime.Agreement, range: ClosedRange<Int>)
+    {
+        let hosts = Self.compare(offsets, nodes: nodes)
+        #expect(hosts.agreement == result)
+        #expect(
+            hosts.range(at: Self.now) == Self.time(range.lowerBound)...Self.time(range.upperBound)
         )
-        return Int64(time.millisecondsSince1970) - 1_700_000_000_000
     }
 
-    @Test("a node with a right clock keeps it after the first peer that agrees")
-    mutating func right() {
-        #expect(report(20_000, from: 2, own: 0) == 0)
-        #expect(clock.isAgreed)
-        #expect(report(-Self.hour, from: 3, own: 0) == 0)
-        #expect(report(20_500, from: 3, own: 0) == 20_000, "two clocks that agree closely win")
+    @Test("only an outvoted host's time is corrected")
+    func corrected() {
+        func corrected(_ offsets: [Int]) -> HostTime {
+            Self.compare(offsets, nodes: 3).corrected(Self.time(offsets[0]), at: Self.now)
+        }
+        #expect(corrected([-55_000, 0, 0]) == Self.time(0))
+        #expect(corrected([-1_000, 0, 0]) == Self.time(-1_000))
+        #expect(corrected([-55_000, 0]) == Self.time(-55_000))
     }
 
-    @Test("the earlier time is used until a third node decides", arguments: [-1, 1] as [Int64])
-    mutating func wrong(sign: Int64) {
-        let own = sign * Self.hour
-        #expect(report(0, from: 2, own: own) == min(0, own))
-        #expect(!clock.isAgreed)
-        #expect(report(1_000, from: 3, own: own) == 0)
-        #expect(clock.isAgreed)
-    }
-
-    @Test("one peer with a wrong clock is outvoted", arguments: [-1, 1] as [Int64])
-    mutating func wrongPeer(sign: Int64) {
-        #expect(report(sign * Self.hour, from: 2, own: 5) == min(5, sign * Self.hour))
-        #expect(report(0, from: 3, own: 5) == 5)
-        #expect(clock.isAgreed)
-    }
-
-    @Test("in a cluster of five, three nodes must agree, and each counts once")
-    mutating func five() {
-        for _ in 0..<5 { #expect(report(0, from: 2, own: Self.hour, nodes: 5) == 0) }
-        #expect(report(0, from: 3, own: Self.hour, nodes: 5) == 0)
-        #expect(!clock.isAgreed)
-        #expect(report(3, from: 4, own: Self.hour, nodes: 5) == 0)
-        #expect(clock.isAgreed)
-    }
-
-    @Test("in a cluster of five, two nodes that are ahead change nothing")
-    mutating func ahead() {
-        #expect(report(Self.hour, from: 2, own: 0, nodes: 5) == 0)
-        #expect(report(Self.hour, from: 3, own: 0, nodes: 5) == 0)
-        #expect(!clock.isAgreed)
-    }
-
-    @Test("a reported time advances with the elapsed time")
-    mutating func passing() {
-        _ = clock.receive(Self.time(0), from: NodeID(2), own: .zero, at: Instant(0), nodes: 3)
-        let later = Instant(50_000 * 1_000_000)
-        let time = clock.receive(
-            Self.time(50_000),
-            from: NodeID(3),
-            own: .zero,
-            at: later,
-            nodes: 3
-        )
-        #expect(time == Self.time(50_000))
-        #expect(clock.isAgreed)
+    @Test("a peer's latest report counts once, advances, and lapses after a minute")
+    func reports() {
+        var clocks = HostClocks()
+        for offset in [9_000, 9_000, 0] {
+            clocks.record(Self.time(offset), of: NodeID(2), at: Self.now)
+        }
+        func agreement(after milliseconds: Int, nodes: Int = 3) -> HostsTime.Agreement {
+            let later = Self.now.advanced(by: UInt64(milliseconds) * 1_000_000)
+            return clocks.compare(with: Self.time(milliseconds), at: later, nodes: nodes).agreement
+        }
+        #expect(agreement(after: 0, nodes: 5) == .tooFew)
+        #expect(agreement(after: 59_000) == .agreed)
+        #expect(agreement(after: 61_000) == .tooFew)
     }
 
     @Test("no time of a peer traps", arguments: [0, 1, UInt64.max])
-    mutating func extremes(time: UInt64) {
-        let time = MachineTime(millisecondsSince1970: time)
-        for (peer, now) in [(2, UInt64.max), (3, 0)] as [(UInt64, UInt64)] {
-            let right = clock.receive(
-                time,
-                from: NodeID(peer),
-                own: Self.time(0),
-                at: Instant(now),
-                nodes: 5
-            )
-            #expect(right <= max(time, Self.time(0)))
-        }
+    func extremes(milliseconds: UInt64) {
+        var clocks = HostClocks()
+        let time = HostTime(millisecondsSince1970: milliseconds)
+        for peer in [2, 3] as [UInt64] { clocks.record(time, of: NodeID(peer), at: .zero) }
+        let hosts = clocks.compare(with: Self.time(0), at: Self.now, nodes: 3)
+        #expect(hosts.range(at: Instant(.max)).lowerBound >= time)
     }
 }

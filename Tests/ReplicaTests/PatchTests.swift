@@ -104,8 +104,19 @@ struct PatchTests {
             for command in EntryPayload.decode(damaged[...]).commands { _ = copy.apply(command) }
         }
         _ = machine.apply(store("a", Self.value("other")))
-        _ = machine.apply(command)
-        #expect(machine.get(key("a")) == bytes(Self.value("other")))
+        #expect(machine.restored(command) == nil)
+    }
+
+    @Test("from level 6 on, a patch without its base leaves no old value", arguments: [5, 6])
+    func missingBase(level: UInt8) throws {
+        var machine = StateMachine(seed: HashSeed(low: 1, high: 2), level: .init(rawValue: level))
+        _ = machine.apply(store("a", Self.value("logged in")))
+        var unskipped = machine
+        _ = unskipped.apply(store("a", Self.value("skipped")))
+        let logout = store("a", Self.value("logged out")).calls[0]
+        let patch = try #require(Patch(logout, in: unskipped.keyspace, until: machine.time))
+        _ = machine.apply(.patch(patch))
+        #expect(machine.get(key("a")) == (level == 5 ? bytes(Self.value("logged in")) : nil))
     }
 
     @Test("short patches of large values cause a snapshot, because their replay takes long")

@@ -5,6 +5,7 @@ import Commands
 import HoldfastWire
 import Keyspace
 import RaftCore
+import Replica
 import Routing
 import StateMachine
 
@@ -29,7 +30,7 @@ final class IdleHost: RequestHost {
     var auditedCount = 0
 
     let now = Instant.zero
-    let timeOfDay = MachineTime.zero
+    let agreedTime = HostTime(millisecondsSince1970: 0)
     let isTickNear = false
     let leaders = GroupDirectory(of: NodeID(1), groupCount: 2, reactorCount: 1)
     let scriptSources: any ScriptSources = NoScripts()

@@ -19,7 +19,7 @@
 //     PROOF       how often the client must prove that it has the session's device key
 //     MISMATCH    the action if a client fails the IP, AGENT or PROOF check
 //     PLACES      whether sessions remember where they are used, and report a move
-//     REVISION    orders changes of the policy: the highest wins; the default is the node's clock
+//     REVISION    orders changes of the policy: the highest wins; the default is the time of day
 //                 in milliseconds
 //
 // Each group stores a copy of every policy, so the receiving node sends the command to all groups.

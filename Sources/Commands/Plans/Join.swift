@@ -112,13 +112,12 @@ package struct Join: Sendable {
         replyBytes > KeyspaceLimits.replyBytes || listedCount > KeyspaceLimits.listedKeys
     }
 
-    /// A new policy gets `now` as its revision, so that the later of two changes wins, as far as
-    /// the clocks of the nodes agree.
+    /// A new policy gets `revision`: the time of day, so that the later of two changes wins.
     package init(
         _ operation: MultiGroupOperation,
         _ frame: RequestFrame,
         in groups: Groups,
-        now: MachineTime
+        revision: UInt64
     ) throws(ErrorReply) {
         (self.operation, self.groups) = (operation, groups)
         var arguments: [[UInt8]] { (0..<frame.count).map { frame.bytes($0) } }
@@ -144,7 +143,7 @@ package struct Join: Sendable {
         case .policy(var command):
             var arguments = arguments
             if case .set(var policy) = command, policy.revision == 0 {
-                policy.revision = now.millisecondsSince1970
+                policy.revision = revision
                 command = .set(policy)
                 arguments += Self.bytes("REVISION \(policy.revision)")
             }

@@ -11,6 +11,7 @@ import HttpPort
 import Keyspace
 import NodeBasics
 import RaftCore
+import Replica
 import Requests
 import StateMachine
 

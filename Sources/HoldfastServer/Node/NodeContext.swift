@@ -51,6 +51,7 @@ final class NodeContext: Sendable {
     let wasSlowed = Atomic(false)
     /// How far the host's clock is ahead of most others.
     let clockOffsetSeconds = Atomic(0)
+    let clockDisputeSeconds = Atomic(0)
     /// See `NodeReport.lastLogoutList`.
     let lastLogoutList = Atomic<UInt64>(0)
     let memoryWatch = NIOLockedValueBox(MemoryWatch())

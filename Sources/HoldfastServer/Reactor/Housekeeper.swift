@@ -4,14 +4,12 @@
 import Bytes
 import CAllocator
 import ClusterConfig
-import Keyspace
 import Logging
 import NIOConcurrencyHelpers
 import NodeBasics
 import NodeCore
 import NodeStorage
 import RaftCore
-import Replica
 import Synchronization
 
 final class Housekeeper {
@@ -19,8 +17,7 @@ final class Housekeeper {
     private var node: NodeContext { reactor.node }
     private var diskWatch: DiskWatch
     private var fitnessWatch = FitnessWatch()
-    /// Whether the reactor's clock differed from the host's at the last check.
-    private var isClockSkewed = false
+    private var clockWatch = ClockWatch()
 
     init(_ reactor: Reactor) {
         self.reactor = reactor
@@ -33,7 +30,7 @@ final class Housekeeper {
         reactor.tickSentinels()
         watchDisk()
         fitnessWatch.tick(reactor, diskTicks: diskWatch.ticks)
-        watchClock()
+        clockWatch.tick(reactor)
         watchMemory(at: ticks)
         node.disk.continueCleaning()
         if ticks % Limits.spaceCheckTicks == 0 { watchSpace() }
@@ -81,35 +78,6 @@ final class Housekeeper {
         let largest = node.board.snapshot().lazy.map(\.memoryBytes).max() ?? 0
         node.space.expect(snapshotOf: largest)
         node.disk.checkSpace()
-    }
-
-    /// Logs a warning when this host's clock begins to differ from the time by which sessions
-    /// expire.
-    private func watchClock() {
-        let wall = WallClock.now()
-        // The process may have been paused since the last turn; that is not a clock step.
-        reactor.core.clock.read(wall: wall, at: MonotonicClock.now())
-        let clock = reactor.core.clock
-        let offset = Int(wall.difference(from: clock.target).count / 1_000)
-        node.clockOffsetSeconds.store(wall < clock.target ? -offset : offset, ordering: .relaxed)
-        let isSkewed = clock.time.difference(from: wall) >= SteadyClock.differenceMax
-        defer { isClockSkewed = isSkewed }
-        guard isSkewed, !isClockSkewed else { return }
-        node.logger.warning(
-            clock.isFollowingNodes
-                ? """
-                the machine's clock differs from those of the other nodes: sessions expire by \
-                theirs. Correct the clock that is wrong, and this node follows its own again
-                """
-                : """
-                the machine's clock was set: sessions expire by one that follows it slowly. If the \
-                new time is right, and the other nodes have it, restart this node to use it at once
-                """,
-            metadata: [
-                "ahead-ms": "\(wall.duration(since: clock.time).count)",
-                "behind-ms": "\(clock.time.duration(since: wall).count)",
-            ]
-        )
     }
 
     /// Logs which nodes a new cluster is still waiting for.

@@ -12,6 +12,7 @@ import NodeBasics
 import NodeCore
 import NodeStorage
 import RaftCore
+import Replica
 import Requests
 import Routing
 import StateMachine
@@ -21,7 +22,7 @@ extension Reactor: ReactorHost {
     // MARK: Requests
 
     var now: Instant { MonotonicClock.now() }
-    var timeOfDay: MachineTime { WallClock.now() }
+    var timeOfDay: HostTime { WallClock.now() }
     var leaders: GroupDirectory { node.board.directory }
     var scriptSources: any ScriptSources { node.scripts }
 

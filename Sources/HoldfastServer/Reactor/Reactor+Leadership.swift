@@ -60,9 +60,7 @@ extension Reactor {
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.memoryParts = group.replica.machine.memoryParts
         status.trimmedCount = group.replica.trimmedCount
-        status.secondsAhead = Int(
-            group.replica.time.duration(since: core.clock.target).count / 1_000
-        )
+        status.secondsAhead = group.replica.inspect { $0.secondsAhead(of: core.hostsTime) }
         status.events = group.replica.machine.eventCounts
         status.settledAt = raft.settledAt
         if group.id.rawValue > 0, group.replica.isOutside, node.board.isPlaced {

@@ -35,7 +35,7 @@ extension Reactor {
     /// since only one receives the notice. Exits if the notice shows that this node has lost its
     /// disk.
     func receivedNotice(_ notice: Notice) {
-        let time = MachineTime(millisecondsSince1970: notice.time)
+        let time = HostTime(millisecondsSince1970: notice.time)
         let now = MonotonicClock.now()
         let update = node.members.announced(notice.ports, by: notice.from)
         for other in reactors {
@@ -45,13 +45,7 @@ extension Reactor {
                 other.core.peer(notice.from)?.isMemoryFull = notice.isMemoryFull
                 other.core.record(applicationBytes: notice.applicationBytes, of: notice.from)
                 other.core.peer(notice.from)?.markAlive(at: other.ticks)
-                other.core.clock.receive(
-                    time,
-                    from: notice.from,
-                    wall: WallClock.now(),
-                    at: now,
-                    nodes: other.peers.members.count
-                )
+                other.core.receive(time, from: notice.from, at: now)
                 for lead in notice.leads {
                     other.core.groups[Int(lead.group.rawValue)]?.excludedAt = lead.excludedAt
                 }

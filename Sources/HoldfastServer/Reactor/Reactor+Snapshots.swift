@@ -34,7 +34,7 @@ extension Reactor {
             let group = self.core[id]
             guard !group.isDropping, !self.core.isStopped else { return }
             // An answer to a read looks at the state only when it is written.
-            while self.core.answerNext(of: group, at: self.core.clock.time) {}
+            while self.core.answerNext(of: group) {}
             old.withLockedValue { $0 = group.replica.releaseState(for: mark, into: &group.effects) }
             self.core.markDirty(group)
         }.wait()

@@ -48,8 +48,6 @@ final class Reactor: @unchecked Sendable {
     var ticks: Int { view.ticks }
     var isPlaced: Bool { view.isPlaced }
 
-    /// Subscribers get no messages of entries from before this time, which a start replays.
-    let startTime = WallClock.now()
     var scriptBrake = ScriptBrake()
     var messages = DeliveryQueue()
     var defragmenter = Defragmenter()
@@ -85,13 +83,7 @@ final class Reactor: @unchecked Sendable {
         view.expireSlack = limits.expireSlack
         self.view = view
         statistics = RequestStatistics(node, meter, view)
-        core = ReactorCore(
-            view,
-            node.shared,
-            node.board.directory,
-            replicas: replicas,
-            clock: SteadyClock(startingAt: WallClock.now(), MonotonicClock.now())
-        )
+        core = ReactorCore(view, node.shared, node.board.directory, replicas: replicas)
         core.isBootstrapping = node.bootstrap != nil
         core.limitMemory(to: limits.memoryBytesMax)
         core.host = self

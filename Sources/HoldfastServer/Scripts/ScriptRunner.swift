@@ -138,10 +138,11 @@ final class ScriptRunner: GroupScripts {
                 )
             )
         }
+        let now = group.replica.inspect { $0.time(at: MonotonicClock.now()) }
         let evaluation = Evaluation(
             of: run.program,
             in: group.replica.machine.keyspace,
-            now: max(reactor.core.clock.time, group.replica.time),
+            now: now,
             reader: reactor.view.reader
         ) {
             run.envelope != nil && (run.mustBeLogged || !$0.calls.isEmpty)

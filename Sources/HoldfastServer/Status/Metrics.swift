@@ -135,7 +135,12 @@ struct Metrics {
         output.gauge(
             "holdfast_clock_error_seconds",
             "How far the host's clock, or the time in a log, is from the clocks of most hosts.",
-            max(abs(report.clockOffsetSeconds), report.loggedSecondsAhead)
+            max(
+                abs(report.clockOffsetSeconds),
+                report.clockDisputeSeconds,
+                report.loggedSecondsAhead,
+                report.loggedSecondsBehind
+            )
         )
     }
 

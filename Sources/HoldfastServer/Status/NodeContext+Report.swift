@@ -55,8 +55,13 @@ extension NodeContext {
         let groups = board.snapshot()
         report.levels = (Int(groups[0].level.rawValue), Int(ClusterLevel.latest.rawValue))
         report.clockOffsetSeconds = clockOffsetSeconds.load(ordering: .relaxed)
-        report.loggedSecondsAhead = groups.map(\.secondsAhead).max() ?? 0
-        report.lastBackup = groups[0].lastBackup
+        report.clockDisputeSeconds = clockDisputeSeconds.load(ordering: .relaxed)
+        report.loggedSecondsAhead = groups.reduce(0) { max($0, $1.secondsAhead) }
+        report.loggedSecondsBehind = groups.reduce(0) { max($0, -$1.secondsAhead) }
+        // Its readers compare it with the clocks of their hosts.
+        if case let logged = Int(clamping: groups[0].lastBackup), logged > 0 {
+            report.lastBackup = UInt64(clamping: logged &- groups[0].secondsAhead)
+        }
         report.lastLogoutList = lastLogoutList.load(ordering: .relaxed)
         report.imports = Set(groups.flatMap(\.imports)).sorted()
         for status in groups { report.add(status) }

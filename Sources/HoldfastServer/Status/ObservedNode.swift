@@ -8,6 +8,7 @@ import HttpPort
 import NIOConcurrencyHelpers
 import NodeBasics
 import RaftCore
+import Synchronization
 
 final class ObservedNode: NodeReports {
     let client: any NodeCalls
@@ -45,6 +46,11 @@ final class ObservedNode: NodeReports {
             let last = context.meters[index].counts.withLockedValue(\.lastTick)
             return last != .zero && now.milliseconds(since: last) > Limits.stuckMilliseconds
         }
+    }
+
+    var agreedMilliseconds: Int64 {
+        WallClock.microseconds() / 1_000
+            - Int64(context.clockOffsetSeconds.load(ordering: .relaxed)) * 1_000
     }
 
     var clientCount: Int { context.board.clientCounts.clients }

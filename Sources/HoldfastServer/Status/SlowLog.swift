@@ -6,6 +6,7 @@
 import Keyspace
 import NIOConcurrencyHelpers
 import RaftCore
+import Replica
 import Requests
 import StateMachine
 
@@ -14,7 +15,7 @@ struct SlowRequest: Sendable {
     /// The entry's number, assigned by `SlowLog.add`.
     var id: Int64 = 0
     /// The time of day of the reply.
-    var answeredAt: MachineTime
+    var answeredAt: HostTime
     /// The time from the request's arrival to its reply.
     var durationMicroseconds: UInt64
     /// The command's name.

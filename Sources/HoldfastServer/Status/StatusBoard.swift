@@ -21,7 +21,7 @@ struct GroupStatus: Sendable {
     var applied = LogIndex.zero
     var last = LogPosition.origin
     var level = ClusterLevel.first
-    /// How far the group's time is ahead of the right one.
+    /// See `Replica.secondsAhead`.
     var secondsAhead = 0
     /// Whether this node has lost a part of the log and fetches it from the others.
     var isRepairing = false

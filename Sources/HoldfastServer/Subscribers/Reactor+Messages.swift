@@ -39,9 +39,7 @@ extension Reactor {
         }
     }
 
-    var publishesSince: MachineTime? {
-        node.subscribers.withLockedValue(\.isEmpty) ? nil : startTime
-    }
+    var hasSubscribers: Bool { !node.subscribers.withLockedValue(\.isEmpty) }
 
     func deliverMessages(for time: UInt64) -> QueueLength {
         guard !messages.isEmpty else { return .empty }
@@ -99,7 +97,7 @@ extension Reactor {
 
     /// Closes the subscribers of one application, or of all, who would otherwise miss messages.
     func closeSubscribers(_ reason: String, of application: ApplicationID? = nil) {
-        guard node.subscribers.withLockedValue({ !$0.isEmpty }) else { return }
+        guard hasSubscribers else { return }
         for other in reactors {
             other.loop.execute {
                 let open = other.connections.values.filter {

@@ -75,3 +75,11 @@ package struct Patch: Equatable, Sendable {
         checksum = try reader.readUInt64()
     }
 }
+
+extension Keyspace {
+    /// Removes the key of a patch that lacks its base: the save has overwritten its value, and may
+    /// have been a logout. It leaves no mark, so the next whole save takes effect.
+    package mutating func removeOutdatedValue(of patch: Patch) {
+        if let record = find(patch.call.key(1)) { delete(record) }
+    }
+}

@@ -3,7 +3,7 @@
 
 package import Commands
 package import HoldfastWire
-package import Keyspace
+import Keyspace
 package import RaftCore
 package import Replica
 package import Requests
@@ -101,8 +101,8 @@ extension ReactorCore {
     // MARK: Results
 
     /// Passes on a few lookups of a group, or one other answer. Returns `false` if it has none.
-    package func answerNext(of group: LocalGroup, at nodeTime: MachineTime) -> Bool {
-        let time = max(nodeTime, group.replica.time)
+    package func answerNext(of group: LocalGroup) -> Bool {
+        let time = group.replica.time
         var count = 0
         while let lookup = group.requests.nextLookup(
             from: &group.replica,

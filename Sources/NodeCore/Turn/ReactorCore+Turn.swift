@@ -7,7 +7,6 @@
 // While groups, answers or messages are left over, new requests get very little time. This finishes
 // started requests first and bounds memory use.
 
-import Keyspace
 import NIOCore
 import RaftCore
 import Replica
@@ -15,7 +14,7 @@ import Requests
 import StateMachine
 
 package enum TurnPhase: CaseIterable, Sendable {
-    /// The clocks are read, and the writes of clients that have left are withdrawn.
+    /// The clock is read, and the writes of clients that have left are withdrawn.
     case begin
     /// Connections parse and start requests, in rotation, and scripts run.
     case requests
@@ -64,7 +63,6 @@ extension ReactorCore {
             guard !isStopped else { return nil }
             (turns.isRunning, turns.start) = (true, host.now)
             memory.unaskedInput = UnaskedInput()
-            clock.read(wall: host.timeOfDay, at: turns.start)
             checkForPause(at: turns.start)
             view.clients.beginTurn(of: host)
             return .requests
@@ -72,11 +70,11 @@ extension ReactorCore {
             takeNewWork()
             return .groups
         case .groups:
-            turns.isBehind = !endTurns(at: clock.time)
+            turns.isBehind = !endTurns()
             host.sendToPeersAndDisk()
             return .answers
         case .answers:
-            writeAnswers(at: clock.time)
+            writeAnswers()
             let messages = host.deliverMessages(for: Limits.deliveryTime)
             turns.hasMessages = messages != .empty
             if !answeringGroups.isEmpty || messages == .long { turns.isBehind = true }
@@ -138,28 +136,27 @@ extension ReactorCore {
 
     /// Lets the groups that received input process it (`Replica.endTurn`), and executes their
     /// effects. Returns `false` if time ran out first.
-    private func endTurns(at time: MachineTime) -> Bool {
+    private func endTurns() -> Bool {
         // An unfinished group is marked again while this runs: it waits for the next turn.
         let count = dirtyGroups.count
         guard count > 0 else { return true }
         let start = host.now
-        let publishesSince = host.publishesSince
+        let (hasSubscribers, hostsTime) = (host.hasSubscribers, hostsTime)
         var processed = 0
         repeat {
             let group = dirtyGroups[processed]
             processed += 1
             group.isDirty = false
-            // A leader writes the clock's time into its log, so from now on the clock must not
-            // jump.
-            if !clock.isSteady, group.replica.inspect({ $0.isLeader }) { clock.markSteady() }
             // Of placed groups only the first is on every node.
-            group.replica.publishesSince =
-                view.isPlaced && group.id.rawValue > 0 ? nil : publishesSince
+            group.replica.publishes = hasSubscribers && (!view.isPlaced || group.id.rawValue == 0)
             limitMemory(of: group)
-            group.replica.endTurn(wallTime: time, monotonicTime: host.now, into: &group.effects)
+            group.replica.endTurn(
+                hostsTime: hostsTime,
+                monotonicTime: host.now,
+                into: &group.effects
+            )
             countMemory(of: group)
             view.steps &+= group.replica.inspect { $0.turnSteps }
-            clock.catchUp(to: group.replica.inspect { $0.machine.time })
             executeEffects(of: group)
         } while processed < count && !host.isPast(start.advanced(by: Limits.groupTime))
         dirtyGroups.removeFirst(processed)
@@ -188,11 +185,11 @@ extension ReactorCore {
 
     // MARK: Answers and replies
 
-    private func writeAnswers(at time: MachineTime) {
+    private func writeAnswers() {
         guard !answeringGroups.isEmpty else { return }
         let end = host.now.advanced(by: Limits.answerTime)
         while let group = answeringGroups.popFirst() {
-            while answerNext(of: group, at: time) {
+            while answerNext(of: group) {
                 guard host.isPast(end) else { continue }
                 if group.requests.hasAnswers { answeringGroups.append(group) }
                 return

@@ -5,6 +5,7 @@ import Commands
 package import HoldfastWire
 import Keyspace
 package import RaftCore
+import Replica
 import Routing
 package import StateMachine
 
@@ -182,7 +183,8 @@ extension ClientState {
         )
         groups.databases = reader.application.databases
         groups.counters = counters.map(\.rawValue).sorted()
-        var join = try Join(operation, frame, in: groups, now: host.timeOfDay)
+        let revision = host.agreedTime.millisecondsSince1970
+        var join = try Join(operation, frame, in: groups, revision: revision)
         join.parts = join.parts.map { withRequester($0, frame) }
         return JoinPlan(join)
     }

@@ -95,7 +95,7 @@ struct Checkup {
         for warning in status.clockWarnings {
             add(
                 .clocks,
-                "\(warning). If most clocks are ahead, sessions end early",
+                "\(warning). If most clocks are wrong, sessions can end early",
                 "Synchronize the clock of each machine",
                 "timedatectl set-ntp true"
             )

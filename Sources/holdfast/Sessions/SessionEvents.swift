@@ -5,6 +5,7 @@
 import ArgumentParser
 import Bytes
 import ClusterConfig
+import ClusterStatus
 import Glibc
 import HoldfastAdmin
 import HoldfastClient
@@ -193,7 +194,9 @@ struct SessionEventsCommand: AsyncParsableCommand {
         guard oldest.lostGroups > 0 else { return nil }
         // The limit applies per group, so these are the oldest events that each group still has.
         let times = oldest.events.map(\.at.millisecondsSince1970)
-        return EventProgress.completeSince(oldestEvents: times, now: .now)
+        let nodes = await ClusterStatus.fetch(options.cluster.discover()).nodes
+        let behind = nodes.map(\.loggedSecondsBehind).max() ?? 0
+        return EventProgress.completeSince(oldestEvents: times, secondsBehind: behind, now: .now)
     }
 
     private func lines(of page: EventPage) -> [String] {

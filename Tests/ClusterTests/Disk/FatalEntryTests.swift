@@ -11,6 +11,7 @@ import Logging
 import NodeBasics
 import NodeData
 import RaftCore
+import Replica
 import Sealing
 import StateMachine
 import TestConditions
@@ -242,7 +243,8 @@ extension TestCluster {
         var (entries, last) = (log.entries, log.entries.last?.position ?? .origin)
         for commands in added {
             last = LogPosition(term: term, index: last.index.next)
-            let payload = EntryPayload.encode(time: WallClock.now(), commands)
+            let now = MachineTime(millisecondsSince1970: WallClock.now().millisecondsSince1970)
+            let payload = EntryPayload.encode(time: now, commands)
             entries.append(Entry(term: term, index: last.index, content: .command(payload[...])))
         }
         let batch = PersistBatch(

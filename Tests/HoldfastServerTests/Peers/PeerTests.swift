@@ -247,7 +247,7 @@ struct PeerTests {
         bench.loop.run()
         second.run()
         for reactor in bench.reactors {
-            #expect(reactor.core.clock.isFollowingNodes)
+            #expect(reactor.agreedTime.millisecondsSince1970 < time + 3_600_000)
         }
     }
 

@@ -139,7 +139,7 @@ final class TestNode {
     /// Does the same, and passes the answer on.
     func answer(_ answer: Answer, to token: UInt64 = 0, in id: GroupID) {
         queue(answer, to: token, in: id)
-        while reactor.core.answerNext(of: reactor.core[id], at: WallClock.now()) {}
+        while reactor.core.answerNext(of: reactor.core[id]) {}
     }
 
     /// Returns what was written to the socket.

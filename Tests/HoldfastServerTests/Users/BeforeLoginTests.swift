@@ -173,7 +173,7 @@ struct BeforeLoginTests {
         _ = bench.node.denials.report(at: MonotonicClock.now().advanced(by: 60_000_000_000))
         bench.node.slowLog.add(
             SlowRequest(
-                answeredAt: .zero,
+                answeredAt: WallClock.now(),
                 durationMicroseconds: 1,
                 command: "get",
                 requestBytes: 1,

@@ -31,6 +31,8 @@ struct GroupMember {
     var again: [RequestToken] = []
     /// How far the node's time of day is ahead of `Group.now`.
     var ahead = Milliseconds.zero
+    /// The time that has passed only for this node, by both of its clocks.
+    var extra = Milliseconds.zero
     /// How much faster its monotonic clock is than true time, in permille.
     var drift = 0
     /// When the node was stopped (SIGSTOP), by its own clock: as if it had just read that clock.
@@ -51,6 +53,9 @@ struct Group {
     var cuts: Set<[NodeID]> = []
     var disputes: [LogIndex] = []
     var now = MachineTime.testStart
+    var agreement = HostsTime.Agreement.agreed
+    /// The number of messages for subscribers, by node.
+    var publications: [NodeID: Int] = [:]
     var answers = AnswerBook()
     /// The digest that all state machines must have after each entry.
     var digests: [LogIndex: StateDigest] = [:]
@@ -154,9 +159,16 @@ struct Group {
 
     /// A node's monotonic clock.
     func clock(of id: NodeID) -> Instant {
-        let elapsed = now.millisecondsSince1970 - MachineTime.testStart.millisecondsSince1970
+        let elapsed = now.duration(since: .testStart).count + members[index(of: id)].extra.count
         let speed = UInt64(1_000 + members[index(of: id)].drift)
         return Instant(id.rawValue * 1_000_000_000 + elapsed * 1_000 * speed)
+    }
+
+    /// What all hosts' clocks seem to show to a node.
+    func hostsTime(at id: NodeID) -> HostsTime {
+        let ahead = members[index(of: id)].ahead.adding(members[index(of: id)].extra)
+        let time = HostTime(millisecondsSince1970: now.advanced(by: ahead).millisecondsSince1970)
+        return HostsTime(agreement, time...time, at: clock(of: id))
     }
 
     // MARK: Turns
@@ -182,9 +194,9 @@ struct Group {
             members[index].replica.submit(answers.request(token), token, into: &effects)
         }
         members[index].again = []
-        let time = now.advanced(by: members[index].ahead)
+        let time = hostsTime(at: id)
         let steps = members[index].replica.machine.steps
-        members[index].replica.endTurn(wallTime: time, monotonicTime: clock, into: &effects)
+        members[index].replica.endTurn(hostsTime: time, monotonicTime: clock, into: &effects)
         stepsPerTurnMax = max(stepsPerTurnMax, members[index].replica.machine.steps - steps)
         answersPerTurnMax = max(answersPerTurnMax, effects.answers.count)
         members[index].isUnfinished = effects.isUnfinished
@@ -196,6 +208,7 @@ struct Group {
     private mutating func carryOut(_ effects: ReplicaEffects, at index: Int) {
         if let reason = effects.stop { return stop(index, reason) }
         network.append(contentsOf: effects.send)
+        publications[ids[index], default: 0] += effects.publications.count
         if let batch = effects.persist {
             if members[index].writing != nil { fail("two batches are written at the same time") }
             members[index].writing = batch

@@ -31,7 +31,7 @@ class BareNode: SimulatedReactor {
         governor: MemoryGovernor? = nil
     ) {
         (self.cluster, self.disks) = (cluster, disks)
-        let (timeouts, now) = (BareCluster.timeouts, UInt64(cluster.now) * Time.millisecond)
+        let timeouts = BareCluster.timeouts
         var tuning = Tuning(parkingTicks: timeouts.parking, pendingTicks: timeouts.commit)
         tuning.stepsPerCommandMax = stepsPerCommandMax
         let replicas = disks.enumerated().map { number, disk in
@@ -54,13 +54,7 @@ class BareNode: SimulatedReactor {
                 tuning: tuning
             )
         }
-        super.init(
-            replicas,
-            timeouts,
-            clock: SteadyClock(startingAt: NodeClock.correctTime(at: now), Instant(now)),
-            seed: cluster.random.next(),
-            governor: governor
-        )
+        super.init(replicas, timeouts, seed: cluster.random.next(), governor: governor)
         meet(cluster.ids)
         after(cluster.random.below(1_000), tick)
     }

@@ -34,6 +34,8 @@ package enum Counter: Int, CaseIterable, Sendable {
     case slowedTurns
     /// Events of `FullCluster`.
     case longCommands, evictedClients
+    /// Events of `ClockCluster`.
+    case judgedTimes, clockHandovers, clockStarts
     /// Scripts whose guards did not hold.
     case scriptConflicts
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled

@@ -4,7 +4,7 @@
 
 import Keyspace
 import RaftCore
-import StateMachine
+import Replica
 
 struct NodeClock: Sendable {
     /// The true time and the monotonic reading at the last change of speed. While the clocks are
@@ -31,13 +31,18 @@ struct NodeClock: Sendable {
     }
 
     /// Returns the time of a correct wall clock.
-    static func correctTime(at time: UInt64) -> MachineTime {
-        MachineTime(millisecondsSince1970: epoch + time / Time.millisecond)
+    static func correctTime(at time: UInt64) -> HostTime {
+        HostTime(millisecondsSince1970: epoch + time / Time.millisecond)
     }
 
-    func wallTime(at time: UInt64) -> MachineTime {
+    /// Returns the same as a group's time.
+    static func trueTime(at time: UInt64) -> MachineTime {
+        MachineTime(millisecondsSince1970: correctTime(at: time).millisecondsSince1970)
+    }
+
+    func wallTime(at time: UInt64) -> HostTime {
         let nanoseconds = Int64(Self.epoch * Time.millisecond + time) + wallOffset
-        return MachineTime(millisecondsSince1970: UInt64(max(nanoseconds, 0)) / Time.millisecond)
+        return HostTime(millisecondsSince1970: UInt64(max(nanoseconds, 0)) / Time.millisecond)
     }
 
     /// Returns how much true time passes while this clock counts `duration`; rounded up, so that a

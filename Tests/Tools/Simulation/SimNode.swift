@@ -119,7 +119,7 @@ final class Process: SimulatedReactor {
     init(_ replica: Replica, on node: SimNode, in simulator: Simulator, knownPeers: KnownPeers) {
         (self.node, self.simulator, self.knownPeers) = (node, simulator, knownPeers)
         versions = PeerVersions(own: node.codec)
-        let (options, now) = (simulator.options, simulator.now)
+        let options = simulator.options
         super.init(
             [replica],
             Timeouts(
@@ -128,10 +128,6 @@ final class Process: SimulatedReactor {
                 parking: options.tuning.parkingTicks,
                 commit: options.tuning.pendingTicks,
                 diskStall: options.diskStallTicks
-            ),
-            clock: SteadyClock(
-                startingAt: node.clock.wallTime(at: now),
-                node.clock.instant(at: now)
             ),
             seed: node.starts
         )
@@ -144,7 +140,7 @@ final class Process: SimulatedReactor {
     }
 
     override var now: Instant { node.clock.instant(at: simulator.now) }
-    override var timeOfDay: MachineTime { node.clock.wallTime(at: simulator.now) }
+    override var timeOfDay: HostTime { node.clock.wallTime(at: simulator.now) }
     /// Each batch of inputs ends with a turn anyway.
     override func requestTurn(afterPause: Bool) {}
     override func post(_ message: Message, of group: GroupID) { posted.append(message) }

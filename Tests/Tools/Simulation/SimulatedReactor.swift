@@ -23,7 +23,6 @@ class SimulatedReactor: ReactorHost {
     init(
         _ replicas: [Replica],
         _ timeouts: Timeouts,
-        clock: SteadyClock,
         seed: UInt64,
         governor: MemoryGovernor? = nil
     ) {
@@ -43,18 +42,18 @@ class SimulatedReactor: ReactorHost {
             view,
             SharedState(of: id, process: seed, reactorCount: 1, timeouts, governor),
             GroupDirectory(of: id, groupCount: replicas.count, reactorCount: 1),
-            replicas: replicas,
-            clock: clock
+            replicas: replicas
         )
         core.host = self
     }
 
-    /// Lets the core watch the other nodes, and balance the leaders among them.
+    /// Lets the core watch the other nodes, whose clocks agree, and balance the leaders among them.
     func meet(_ members: [NodeID]) {
         for peer in members where peer != id {
             let contact = PeerContact(peer, electionTicks: core.shared.timeouts.election)
             contact.isMember = true
             core.peers.append(contact)
+            core.receive(timeOfDay, from: peer, at: now)
             for group in groups { group.replica.setLevel(.latest, of: peer) }
         }
     }
@@ -62,7 +61,7 @@ class SimulatedReactor: ReactorHost {
     // MARK: What each simulation provides
 
     var now: Instant { preconditionFailure("a subclass has the clock") }
-    var timeOfDay: MachineTime { NodeClock.correctTime(at: now.rawValue) }
+    var timeOfDay: HostTime { NodeClock.correctTime(at: now.rawValue) }
     func post(_ message: Message, of group: GroupID) { unexpected() }
     func executeEffects(of group: LocalGroup) { unexpected() }
     func requestTurn(afterPause: Bool) { unexpected() }
@@ -70,7 +69,7 @@ class SimulatedReactor: ReactorHost {
     // MARK: What some provide
 
     var isTickNear: Bool { false }
-    var publishesSince: MachineTime? { nil }
+    var hasSubscribers: Bool { false }
     func isPast(_ deadline: Instant) -> Bool { false }
     func sendToPeersAndDisk() {}
     func sendForwards() {}

@@ -21,6 +21,7 @@ enum StreamPurpose: UInt64 {
     case requests
     case sickness
     case memory
+    case wrongClocks
 }
 
 /// A seeded random number generator.

@@ -30,10 +30,6 @@ final class ClusterNode: SimulatedReactor {
         super.init(
             disks.enumerated().map { Self.recover($1, of: $0, at: id, in: cluster) },
             Cluster.timeouts,
-            clock: SteadyClock(
-                startingAt: NodeClock.correctTime(at: cluster.now),
-                Instant(cluster.now)
-            ),
             seed: cluster.random.next()
         )
         meet(cluster.ids)
@@ -127,7 +123,7 @@ final class ClusterNode: SimulatedReactor {
 
     override var now: Instant { Instant(cluster.now) }
     override var isTickNear: Bool { cluster.now + 20 * Time.millisecond > lastTick + Cluster.tick }
-    override var publishesSince: MachineTime? { .zero }
+    override var hasSubscribers: Bool { true }
     override func isPast(_ deadline: Instant) -> Bool { cluster.random.oneIn(16) }
 
     override func requestTurn(afterPause: Bool) {

@@ -86,42 +86,19 @@ extension Simulator {
         }
     }
 
-    /// The maximum error of a wall clock that still counts as correct.
-    static let clockTolerance = 2 * Time.second
-
     func recordWallOffset(of node: SimNode) {
-        let offset = node.clock.wallOffset.magnitude
-        wallClockErrorMax = max(wallClockErrorMax, offset)
-        if offset > Self.clockTolerance { wrongClocks.insert(node.id) }
+        wallClockErrorMax = max(wallClockErrorMax, node.clock.wallOffset.magnitude)
     }
 
-    /// Checks a time stamp that a leader may write to the log. Its error must not exceed the worst
-    /// clock error so far. While a majority of the clocks is correct, the stamp may be ahead by at
-    /// most the startup tolerance plus the elapsed time.
+    /// Checks that a leader's time is no further ahead than the worst clock so far. Here all clocks
+    /// may be wrong; `ClockCluster` checks the promises.
     func checkStamp(_ time: MachineTime, of node: SimNode) {
-        let trueTime = NodeClock.correctTime(at: now)
-        let stampError = time.difference(from: trueTime).count * Time.millisecond
-        if stampError > stampErrorMax {
-            let own = node.process?.core.clock.time ?? time
-            logTrace("\(node.number) stamps \(time) at \(trueTime); its clock has \(own)")
-        }
-        stampErrorMax = max(stampErrorMax, stampError)
-        // The error accumulated so far by a clock with the maximum drift.
+        let trueTime = NodeClock.trueTime(at: now)
+        stampErrorMax = max(stampErrorMax, time.difference(from: trueTime).count * Time.millisecond)
         let drift = now / 1_000_000 * options.clocks.driftPPMMax.magnitude
-        // Allow 3 ms for rounding: a clock set from a peer rounds down the peer's time once and the
-        // elapsed time twice.
-        if stampError > wallClockErrorMax + clockStopTime + drift + 3 * Time.millisecond {
-            return fail(
-                "\(node.number) stamps a time with an error of \(stampError / Time.millisecond) ms"
-            )
-        }
-        hasCorrectClockMajority =
-            hasCorrectClockMajority && isMajority(of: node.membership) { !wrongClocks.contains($0) }
-        let ahead = time.duration(since: trueTime).count * Time.millisecond
-        let elapsedMax = now + 2 * drift
-        let aheadMax =
-            SteadyClock.differenceMax.count * Time.millisecond + Self.clockTolerance + elapsedMax
-        guard hasCorrectClockMajority, ahead > aheadMax else { return }
-        fail("\(node.number) stamps a time that is \(ahead / Time.second) s ahead")
+        let ahead = time.duration(since: trueTime).count
+        // Each handover of the time rounds it.
+        guard ahead > (wallClockErrorMax + drift) / Time.millisecond + 20 else { return }
+        fail("\(node.number) stamps a time that is \(ahead) ms ahead")
     }
 }

@@ -24,7 +24,7 @@ extension Simulator {
         var machine = Work.initialStateMachine()
         guard isShortOfMemory else { return machine }
         func go(daysBack days: UInt64) {
-            let time = NodeClock.correctTime(at: 0).before(.seconds(days * 86_400))
+            let time = NodeClock.trueTime(at: 0).before(.seconds(days * 86_400))
             machine.beginEntry(at: time, commandCount: 0, index: 0)
         }
         func apply(_ call: SessionCall) {

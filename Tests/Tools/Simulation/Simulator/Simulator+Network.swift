@@ -187,13 +187,7 @@ extension Simulator {
     /// Sends a node's time to its peer, when a link opens and regularly afterwards.
     private func sendTime(of sender: SimNode, to node: SimNode, _ process: Process) {
         process.links[sender.number - 1].timeSentAt = now
-        process.core.clock.receive(
-            sender.clock.wallTime(at: now),
-            from: sender.id,
-            wall: node.clock.wallTime(at: now),
-            at: node.clock.instant(at: now),
-            nodes: max(node.membership.members.count, bootstrapMembership(of: node).members.count)
-        )
+        process.core.receive(sender.clock.wallTime(at: now), from: sender.id, at: process.now)
     }
 
     /// Encodes and decodes the hello (the handshake message), and checks that it is unchanged.

@@ -284,7 +284,6 @@ extension Simulator {
         let stopsClocks = options.clocks.stopWithProcess
         if stopsClocks {
             counts[.clockStops] += 1
-            clockStopTime += duration
             node.clock.stop(at: now, until: node.pausedUntil)
             recordWallOffset(of: node)
         }

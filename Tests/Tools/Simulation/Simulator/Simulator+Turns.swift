@@ -111,9 +111,6 @@ extension Simulator {
         case .input(let input): feed(input, node, process)
         case .beginTurn:
             _ = process.core.run(.begin)
-            if process.replica.isLeader, process.group.isDirty {
-                checkStamp(process.core.clock.time, of: node)
-            }
             process.steps.append(.endTurn)
         case .endTurn: endTurn(node, process)
         case .persist(let batch): persist(batch, node, process)
@@ -197,16 +194,10 @@ extension Simulator {
     /// Runs the rest of a turn, checks the invariants, and queues a step for each effect.
     private func endTurn(_ node: SimNode, _ process: Process) {
         let isWhole = process.group.isDirty
-        let time = process.core.clock.time
         var next: TurnPhase? = .requests
         while let phase = next { next = process.core.run(phase) }
         if !isWhole { checkShortTurn(node, process) }
-        // A log that is ahead of the node's clock has a time of its own.
-        if isWhole, process.replica.isLeader,
-            process.replica.time > max(time, NodeClock.correctTime(at: now))
-        {
-            checkStamp(process.replica.time, of: node)
-        }
+        if isWhole, process.replica.isLeader { checkStamp(process.replica.time, of: node) }
         if process.replica.machine.level > process.knownPeers.level {
             counts[.levelsRaised] += 1
             process.knownPeers.level = process.replica.machine.level

@@ -89,15 +89,8 @@ final class Simulator {
     var operations = 0
     /// The maximum error of a leader's clock when it stamped an entry, in nanoseconds.
     var stampErrorMax: UInt64 = 0
-    /// The maximum error of any wall clock, and the total time that clocks were stopped, in
-    /// nanoseconds.
+    /// The maximum error of any wall clock, in nanoseconds.
     var wallClockErrorMax: UInt64 = 0
-    var clockStopTime: UInt64 = 0
-    /// Nodes whose clocks were ever wrong.
-    var wrongClocks: Set<NodeID> = []
-    /// Whether, at every time stamp so far, a majority of the leader's voters had never had a wrong
-    /// clock.
-    var hasCorrectClockMajority = true
 
     init(options: Options, trace: ((String) -> Void)?) {
         self.options = options
@@ -238,8 +231,8 @@ package struct RunResult: Sendable {
     package var nodes: Int
 }
 
-/// Runs a seed: first a `Cluster`, then a `Simulator`, and for every fourth a `SickCluster` or
-/// a `FullCluster`. Calls `trace` with one line for each event.
+/// Runs a seed: first a `Cluster`, then a `Simulator`, and last a `SickCluster`, a `FullCluster` or
+/// a `ClockCluster`. Calls `trace` with one line for each event.
 package func simulate(
     _ options: Options,
     onlyRequests: Bool = false,
@@ -256,6 +249,11 @@ package func simulate(
         let full = FullCluster(seed: options.seed)
         result.failure = full.run()
         result.counts.add(full.counts)
+    }
+    if result.failure == nil, !options.seed.isMultiple(of: 2) {
+        let clocks = ClockCluster(seed: options.seed, trace: trace)
+        result.failure = clocks.run()
+        result.counts.add(clocks.counts)
     }
     result.fingerprint ^= requests.fingerprint
     return result

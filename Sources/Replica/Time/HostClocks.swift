@@ -1,0 +1,106 @@
+// Finds out what the hosts' clocks show. One of them may be wrong at any moment: set to local time
+// instead of UTC, reset by a dead battery, or not yet synchronized. So nodes send each other their
+// hosts' times, when they connect and every few seconds.
+
+package import RaftCore
+
+/// A time of day by a host's clock. Nothing ends by it: it only steers a `GroupClock`.
+package struct HostTime: Hashable, Comparable, Sendable {
+    package let millisecondsSince1970: UInt64
+
+    /// The limit leaves room to add any uptime.
+    package init(millisecondsSince1970: UInt64) {
+        self.millisecondsSince1970 = min(millisecondsSince1970, UInt64(Int64.max))
+    }
+
+    package static func < (left: HostTime, right: HostTime) -> Bool {
+        left.millisecondsSince1970 < right.millisecondsSince1970
+    }
+
+    func advanced(by milliseconds: UInt64) -> HostTime {
+        HostTime(millisecondsSince1970: millisecondsSince1970 + milliseconds)
+    }
+
+    package func milliseconds(since earlier: HostTime) -> UInt64 {
+        max(self, earlier).millisecondsSince1970 - earlier.millisecondsSince1970
+    }
+}
+
+/// The true time is within `range`, if most hosts' clocks are right and have reported.
+package struct HostsTime: Sendable {
+    package enum Agreement: Sendable {
+        /// At most half of the hosts have reported.
+        case tooFew
+        /// No majority is within the tolerance. `range` then covers all clocks.
+        case disputed
+        case agreed
+    }
+
+    package let agreement: Agreement
+    private let range: ClosedRange<HostTime>
+    private let readAt: Instant
+
+    package init(_ agreement: Agreement, _ range: ClosedRange<HostTime>, at now: Instant) {
+        (self.agreement, self.range, readAt) = (agreement, range, now)
+    }
+
+    package func range(at now: Instant) -> ClosedRange<HostTime> {
+        let elapsed = now.milliseconds(since: readAt)
+        return range.lowerBound.advanced(by: elapsed)...range.upperBound.advanced(by: elapsed)
+    }
+
+    /// Returns a host's time, or the others' if they outvote it.
+    package func corrected(_ own: HostTime, at now: Instant) -> HostTime {
+        let range = range(at: now)
+        let nearest = min(max(own, range.lowerBound), range.upperBound)
+        let error = max(own, nearest).milliseconds(since: min(own, nearest))
+        return agreement == .agreed && error >= HostClocks.tolerance ? nearest : own
+    }
+}
+
+/// Collects the times that peers report.
+package struct HostClocks: Sendable {
+    /// Clocks that differ by fewer milliseconds agree. It is far above network delays.
+    package static let tolerance: UInt64 = 2_000
+    /// A report may have been on its way for so long.
+    private static let delayMilliseconds: UInt64 = 100
+    /// A node that was removed, or is down, loses its vote after this time.
+    private static let reportMilliseconds: UInt64 = 60_000
+
+    /// The latest report of each peer.
+    private var reports: [(peer: NodeID, time: HostTime, receivedAt: Instant)] = []
+
+    package init() {}
+
+    package mutating func record(_ time: HostTime, of peer: NodeID, at now: Instant) {
+        reports.removeAll {
+            $0.peer == peer || now.milliseconds(since: $0.receivedAt) > Self.reportMilliseconds
+        }
+        // A cluster has at most `placedMembersMax` members, so more reports would only use memory.
+        if reports.count < RaftCore.Limits.placedMembersMax { reports.append((peer, time, now)) }
+    }
+
+    /// `own` is this host's time, and `nodes` the known size of the cluster.
+    package func compare(with own: HostTime, at now: Instant, nodes: Int) -> HostsTime {
+        var times = [own]
+        for report in reports {
+            let age = now.milliseconds(since: report.receivedAt)
+            if age <= Self.reportMilliseconds { times.append(report.time.advanced(by: age)) }
+        }
+        times.sort()
+        // More hosts than `nodes` may have reported, if the known size is out of date. A majority
+        // of `nodes` could then be a minority of the hosts.
+        let majority = max(nodes, times.count) / 2 + 1
+        let isAgreed = zip(times, times.dropFirst(majority - 1)).contains {
+            $1.milliseconds(since: $0) < Self.tolerance
+        }
+        guard isAgreed else {
+            let all = times[0]...times[times.count - 1]
+            return HostsTime(times.count < majority ? .tooFew : .disputed, all, at: now)
+        }
+        // A majority has reached the first, and a majority has not passed the second.
+        let (reached, unpassed) = (times[times.count - majority], times[majority - 1])
+        let latest = max(unpassed, min(own, unpassed.advanced(by: Self.delayMilliseconds)))
+        return HostsTime(.agreed, reached...latest, at: now)
+    }
+}
