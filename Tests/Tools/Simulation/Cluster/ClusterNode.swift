@@ -146,17 +146,6 @@ final class ClusterNode: SimulatedReactor {
     override func executeEffects(of group: LocalGroup) {
         if let reason = group.effects.stop { cluster.fail("\(id.rawValue) stops: \(reason)") }
         if group.replica.isSlowed { cluster.counts[.slowedTurns] += 1 }
-        cluster.counts[.confirmations] += UInt64(
-            group.effects.answers.count { _, answer in
-                if case .validated(let validation, _) = answer { return validation.isUnconfirmed }
-                if case .applied(let outcome) = answer,
-                    case .needsConfirmation = StepResult(outcome, reply: .null)
-                {
-                    return true
-                }
-                return false
-            }
-        )
         cluster.observe(group.replica, group.effects.publications)
         if let batch = group.effects.persist {
             after(cluster.latency()) { [self] in
@@ -182,6 +171,13 @@ final class ClusterNode: SimulatedReactor {
 
     override func submit(_ request: GroupRequest) {
         if request.action.isWrite { onWrite.take()?() }
+        switch request.action {
+        case .validate(let validation, _) where !validation.isTentative:
+            cluster.counts[.confirmations] += 1
+        case .write(.refresh(let refresh), _) where !refresh.isTentative:
+            cluster.counts[.confirmations] += 1
+        default: break
+        }
         super.submit(request)
     }
 
