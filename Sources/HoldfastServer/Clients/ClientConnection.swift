@@ -405,7 +405,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
 
     func evict(limit: Int) {
         reactor.node.logger.warning(
-            "closed the client that holds the most memory, because all together hold too much",
+            "closed the client that holds the most memory in its application: all hold too much",
             metadata: [
                 "client": "\(remoteEndpoint)", "bytes": "\(heldBytes)", "limit": "\(limit)",
                 "is-node": "\(state.isFromNode)",
@@ -414,7 +414,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         close(
             with: .notDone(
                 "OVERLOADED the clients of this node hold more than \(limit) bytes, "
-                    + "and this one most"
+                    + "and this one most in its application"
             )
         )
     }
