@@ -15,7 +15,7 @@
 //     heartbeats   from | to | count | beats | count | answers, and from version 3: count | reads
 //       beat       group | term | commit | round, and from version 3: isForLease:1,
 //                  and from version 6: group time (MessageEncoding.swift)
-//       answer     group | term | round
+//       answer     group | term | round, and from version 6: 1 + room in the log (0 for any)
 //       read       group | term | BodyTag:1 | the fields of a readRequest or readResponse
 //     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none),
 //                  and from version 3: isMemoryFull:1 | founders:4 | count | leads,

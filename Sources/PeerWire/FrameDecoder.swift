@@ -198,7 +198,9 @@ package struct FrameDecoder: Sendable {
         for _ in 0..<answerCount {
             let group = try reader.readGroupID()
             let term = try reader.readTerm()
-            let response = HeartbeatResponse(round: try reader.readRound())
+            var response = HeartbeatResponse(round: try reader.readRound())
+            let room = version >= .v6 ? try reader.readCount(limit: .max / 2) : 0
+            if room > 0 { response.logRoom = room - 1 }
             heartbeats.answers.append(.init(group: group, term: term, response: response))
         }
         guard version >= .v3 else { return heartbeats }

@@ -251,6 +251,7 @@ extension ByteWriter {
             writeVarint(UInt64(answer.group.rawValue))
             writeVarint(answer.term.rawValue)
             writeVarint(answer.response.round.rawValue)
+            if version >= .v6 { writeCount(answer.response.logRoom.map { $0 + 1 } ?? 0) }
         }
         guard version >= .v3 else { return }
         writeCount(heartbeats.reads.count)

@@ -92,7 +92,7 @@ extension RaftNode {
         // lost its log tail since then, and must not commit missing or outdated entries.
         advanceCommit(to: min(heartbeat.commit, heartbeatCommitLimit))
         if heartbeat.isForLease { withholdVotes() }
-        let answer = HeartbeatResponse(round: heartbeat.round)
+        let answer = HeartbeatResponse(round: heartbeat.round, logRoom: logRoom)
         effects.send.append(envelope(to: sender, .heartbeatResponse(answer)))
     }
 }

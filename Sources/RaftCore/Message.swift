@@ -150,8 +150,12 @@ package struct Heartbeat: Hashable, Sendable {
 
 package struct HeartbeatResponse: Hashable, Sendable {
     package var round: ReadRound
+    /// The sender's `RaftNode.logRoom`.
+    package var logRoom: Int?
 
-    package init(round: ReadRound) { self.round = round }
+    package init(round: ReadRound, logRoom: Int? = nil) {
+        (self.round, self.logRoom) = (round, logRoom)
+    }
 }
 
 /// Asks the leader from which entry on a follower may serve its waiting reads

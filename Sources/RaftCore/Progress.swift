@@ -53,6 +53,8 @@ package struct Progress: Hashable, Sendable {
     /// `match` at the leader's last heartbeat. If entries are outstanding and `match` has not
     /// changed since, a message may have been lost.
     package internal(set) var matchAtHeartbeat: LogIndex
+    /// The leader's `proposedBytes` at which the follower's memory is used up.
+    var roomEnd = Int.max
 
     init(id: NodeID, next: LogIndex) {
         self.id = id

@@ -107,6 +107,8 @@ package struct RaftNode: Sendable {
     /// depend on them. A leader keeps leading, because its reads need no disk and the other disks
     /// may be full, too. The driver transfers leadership if another node has free space.
     package var isDiskFull = false
+    /// For how many more bytes of entries this node has memory; set by the driver, if it is limited.
+    package var logRoom: Int?
     package var electionHints = ElectionHints()
     var durability: Durability
     // The values last reported in `Effects`, so that `flush` reports only changes.
@@ -297,6 +299,8 @@ struct LeaderState: Sendable {
     var lastIndexAtQuorumCheck = LogIndex.zero
     /// Payload bytes of the entries that are not committed.
     var uncommittedBytes = 0
+    /// Payload bytes of all proposals of this term.
+    var proposedBytes = 0
     /// Ticks since the last heartbeat.
     var heartbeatElapsed = 0
     var rounds = RoundSendTimes()

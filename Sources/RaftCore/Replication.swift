@@ -17,7 +17,17 @@ extension RaftNode {
         let entry = Entry(term: term, index: log.last.index.next, content: .command(payload))
         log.append(entry)
         leaderState.uncommittedBytes += entry.payloadBytes
+        leaderState.proposedBytes += entry.payloadBytes
         effects.accepted.append(Accepted(token: token, position: entry.position))
+    }
+
+    /// For how many more bytes of entries enough followers have memory to commit them.
+    package var followersRoom: Int {
+        guard role == .leader else { return .max }
+        let ends = leaderState.progress.lazy.map { [id] in
+            $0.id == id || $0.isActive || $0.wasActive ? $0.roomEnd : 0
+        }
+        return (quorum.reached(by: ends) ?? .max) - leaderState.proposedBytes
     }
 
     private func refusal(of payload: ArraySlice<UInt8>) -> Refusal? {
@@ -139,6 +149,9 @@ extension RaftNode {
     ) {
         guard let index = markActive(follower) else { return }
         leaderState.progress[index].resumeProbe()
+        leaderState.progress[index].roomEnd =
+            response.logRoom.map { $0 + leaderState.proposedBytes - leaderState.uncommittedBytes }
+            ?? .max
         leaderState.confirm(response.round, by: index)
         confirmReads(&effects)
     }

@@ -75,7 +75,10 @@ package struct Replica: Sendable {
     /// The free space that the driver last measured. It applies to all later requests.
     package var space = SpaceLevel.ample { didSet { updateCandidacy() } }
     /// A leader refuses the commands that do not fit. The driver updates it before each turn.
-    package var memoryLimit: MemoryLimit?
+    package var memoryLimit: MemoryLimit? {
+        // An entry may also replace a value that a snapshot pins.
+        didSet { raft.logRoom = memoryLimit?.permissions.followerBytes.map { $0 / 2 } }
+    }
     /// Whether the cluster is being created, so that no earlier release has served the group.
     /// Cleared if a peer turns out to run the first release.
     package var isNewCluster = false

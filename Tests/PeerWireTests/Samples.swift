@@ -267,8 +267,10 @@ private func timedFrames() -> [Frame] {
     vote.time = time
     let heartbeat = Heartbeat(commit: LogIndex(7), round: ReadRound(rawValue: 3))
     let beat = Heartbeats.Beat(group: GroupID(1), term: Term(9), heartbeat: heartbeat, time: time)
+    let response = HeartbeatResponse(round: ReadRound(rawValue: 3), logRoom: 0)
+    let answer = Heartbeats.Answer(group: GroupID(2), term: Term(9), response: response)
     return [
         .message(GroupID(1), vote),
-        .heartbeats(Heartbeats(from: vote.from, to: vote.to, beats: [beat])),
+        .heartbeats(Heartbeats(from: vote.from, to: vote.to, beats: [beat], answers: [answer])),
     ]
 }

@@ -5,7 +5,8 @@
 // (`LogBudget`), then long work, and last the clients:
 //
 //     permission                 is given
-//     large writes               while the backlog is within its budget, which shrinks with `room`
+//     large writes               while the backlog is within its budget, which shrinks with `room`,
+//                                and a majority is less than a quarter beyond its own
 //     snapshots with pauses      while a quarter of that budget is free
 //     a follower's appends       until a quarter beyond it; if the majority needs them, until both
 //                                the budget and `room` are used up
@@ -154,6 +155,7 @@ package struct MemoryGovernor: Sendable {
         let logBytes = budget.room(backlog: use.backlog + use.wanted)
         let quarter = budget.bytes / 4
         result.groups.logBytes = logBytes
+        result.groups.followerBytes = max(0, logBytes + quarter)
         result.hurriesSnapshots = logBytes < quarter
         if logBytes < -quarter { result.groups.appends = .ifNeeded }
         if logBytes < 0, roomForBacklog < 0 { result.groups.appends = .never }

@@ -12,6 +12,8 @@ package struct GroupPermissions: Equatable, Sendable {
 
     /// How much the backlog may grow. Without room, a leader lets large writes wait.
     package var logBytes = Int.max
+    /// The same for a follower, which tells it to its leader; `nil` without a limit.
+    package var followerBytes: Int?
     package var allowsSmallWrites = true
     package var appends = Appends.always
     /// How much a long command may copy.

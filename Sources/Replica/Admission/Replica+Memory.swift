@@ -96,10 +96,14 @@ extension Replica {
             relieve(node, &effects)
         }
         guard proposals.waiting.count > 0 else { return }
+        var permissions = memoryLimit?.permissions ?? GroupPermissions()
+        if permissions.followerBytes != nil, raft.followersRoom < permissions.logBytes / 2 {
+            permissions.logBytes = min(permissions.logBytes, 2 * raft.followersRoom)
+        }
         admission.situation = WriteAdmission.Situation(
             space: space,
             node: node,
-            permissions: memoryLimit?.permissions ?? GroupPermissions(),
+            permissions: permissions,
             isFollowerBehind: areCommitsSlow && memoryLimit != nil,
             reserved: reserved,
             tick: ticks,

@@ -49,7 +49,7 @@ struct WriteAdmission: Sendable {
         var space = SpaceLevel.ample
         var node: Allowance?
         var permissions = GroupPermissions()
-        /// A leader sees that a needed follower has no room only by the commits that it delays.
+        /// A follower of an earlier release shows its lack of room only by delaying commits.
         var isFollowerBehind = false
         var reserved = Reservation()
         var tick = 0

@@ -65,7 +65,7 @@ final class FullCluster: BareCluster {
         super.init(nodeCount: 3, random: random)
         let bytes = self.random.between(3...12) * limit / 256
         let isSlow = load == .slowFollower || load == .neededFollower
-        // Commits may then wait for a whole snapshot of that follower.
+        // Large writes may then wait for a whole snapshot of that follower.
         if load == .neededFollower { waitMax += limit / (bytes / 3) * 50 }
         nodes = ids.map {
             FullNode($0, in: self, snapshotBytes: isSlow && $0 == ids[2] ? bytes / 3 : bytes)

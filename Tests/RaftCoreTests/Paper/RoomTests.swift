@@ -1,0 +1,29 @@
+// Tests what a leader knows of its followers' memory.
+
+import RaftCore
+import Testing
+
+@Suite("The room of followers")
+struct RoomTests {
+    @Test("the best follower that answers decides, and proposals use its room up")
+    func room() {
+        var cluster = Cluster(size: 3)
+        cluster.campaign(NodeID(1))
+        #expect(cluster[1].followersRoom == .max)
+        func report(_ room: Int, from id: UInt64) {
+            let response = HeartbeatResponse(round: .none, logRoom: room)
+            let body = Message.Body.heartbeatResponse(response)
+            cluster.step(NodeID(1), .received(message(from: id, to: 1, term: 1, body)))
+        }
+        report(1_000, from: 2)
+        report(400, from: 3)
+        #expect(cluster[1].followersRoom == 1_000)
+        for _ in 0..<20 {
+            cluster.tick(NodeID(1))
+            report(400, from: 3)
+        }
+        #expect(cluster[1].followersRoom == 400)
+        cluster.step(NodeID(1), .propose([1, 2, 3], ProposalToken(rawValue: 1)))
+        #expect(cluster[1].followersRoom == 397)
+    }
+}
