@@ -64,13 +64,17 @@ struct MemoryGovernorTests {
 
     @Test(
         "clients give way, and take no room from the writes of others",
-        arguments: [(380, 128), (416, 100), (436, 80), (480, 36)]
+        arguments: [(380, 128), (416, 100), (436, 80), (480, 36), (510, 32)]
     )
     func clients(resident: Int, kept: Int) {
         let permissions = full(resident: resident, backlog: 10, clients: 100).permissions
         #expect(permissions.clientBytes >> 20 == kept)
         #expect(permissions.slowsClients && permissions.groups.logBytes > 0)
-        #expect(full(resident: 900, clients: 100).permissions.clientBytes >> 20 == 32)
+    }
+
+    @Test("the clients' minimum shrinks with the margin", arguments: [(426, 23), (900, 16)])
+    func minimum(resident: Int, kept: Int) {
+        #expect(full(resident: resident).permissions.clientBytes >> 20 == kept)
     }
 
     @Test("what was counted since the reading takes room too")

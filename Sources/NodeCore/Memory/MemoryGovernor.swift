@@ -167,7 +167,9 @@ package struct MemoryGovernor: Sendable {
         result.groups.followingBytes = inFlight / 4
         if copiedBytes < largestRead { result.readBytes = max(copiedBytes, inFlight) }
         let clientRoom = clients.bytes + copiedBytes - use.wanted
-        result.clientBytes = min(clientBytesMax, max(clientBytesKept, clientRoom))
+        // Their minimum comes out of the margin, of which the backlog may have taken a part.
+        let kept = min(clientBytesKept, clients.bytes + room + margin / 4 * 3)
+        result.clientBytes = min(clientBytesMax, max(clientBytesKept / 2, kept, clientRoom))
         // A snapshot may pin the old copies.
         result.movedBytes = min(result.movedBytes, max(0, logBytes / 2))
         return result
