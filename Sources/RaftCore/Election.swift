@@ -12,6 +12,7 @@ extension RaftNode {
             tickLeader(&effects)
         case .follower, .preCandidate, .candidate:
             if electionElapsed >= electionTimeout + electionDelay { electionTimedOut(&effects) }
+            repeatRefusedPreVotes(&effects)
             checkForLoss(&effects)
             requestRepair(&effects)
             forgetOldPreVote()
@@ -143,7 +144,6 @@ extension RaftNode {
 
     /// Asks the voters whether this node could win an election, before it starts a new term.
     private mutating func startPreVote(_ effects: inout Effects) {
-        isSucceeding = successorRank != nil
         resetElectionTimer()
         role = .preCandidate
         leader = nil
@@ -223,6 +223,7 @@ extension RaftNode {
         let granted = !hasLiveLeader && !isRepairing && request.proposedTerm > term && !isBehind
         let answer = PreVoteResponse(proposedTerm: request.proposedTerm, granted: granted)
         effects.send.append(envelope(to: candidate, .preVoteResponse(answer)))
+        if granted { giveWay(to: candidate, request) }
         if role == .follower, hasLiveLeader {
             earlyPreVote = EarlyPreVote(request, from: candidate)
         }
@@ -243,21 +244,17 @@ extension RaftNode {
         resetElectionTimer()
     }
 
-    /// Counts a PreVote response. Starts the election if the ballot is won; steps down if lost.
+    /// Counts a PreVote response. Starts the election if the ballot is won.
     mutating func countPreVote(
         _ response: PreVoteResponse,
         from voter: NodeID,
         _ effects: inout Effects
     ) {
         guard role == .preCandidate, response.proposedTerm == term.next else { return }
-        // A voter changes its answer when it learns that the leader has died (`Succession.swift`).
+        // A voter changes its answer when it misses the leader too.
         if response.granted { ballot.forgetRefusal(of: voter) }
         ballot.record(voter, granted: response.granted)
-        switch quorum.outcome(of: ballot) {
-        case .won where !holdsElection: startElection(isTransfer: false, &effects)
-        case .lost where !isSucceeding: becomeFollower(term: term, leader: nil)
-        case .won, .lost, .open: break
-        }
+        if hasWonPreVote, !holdsElection { startElection(isTransfer: false, &effects) }
     }
 
     // MARK: RequestVote
@@ -289,8 +286,10 @@ extension RaftNode {
         ballot.record(voter, granted: response.granted)
         switch quorum.outcome(of: ballot) {
         case .won: becomeLeader(&effects)
-        case .lost: becomeFollower(term: term, leader: nil)
-        case .open: break
+        case .lost:
+            becomeFollower(term: term, leader: nil)
+            repeatElectionSoon()
+        case .open: if isAnsweredByMajority { repeatElectionSoon() }
         }
     }
 }

@@ -13,6 +13,7 @@
 //     Receive                             term checks               5.1
 //     Election                            PreVote, votes            5.2, 5.4.1
 //     Succession                          elections after a crash
+//     ElectionRounds                      repeating a failed round
 //     Replication, AppendEntries          log replication           5.3
 //     Commit                              commit index              5.4.2
 //     MembershipChanges                   joint consensus           6
@@ -75,8 +76,6 @@ package struct RaftNode: Sendable {
     var ballot = Ballot()
     /// This follower's place among the successors of a leader that has died.
     var successorRank: Int?
-    /// Whether the latest campaign began with a leader's death, so that refusals may be withdrawn.
-    var isSucceeding = false
     var earlyPreVote: EarlyPreVote?
     /// See `holdElection`.
     var holdsElection = false
@@ -107,7 +106,7 @@ package struct RaftNode: Sendable {
     /// depend on them. A leader keeps leading, because its reads need no disk and the other disks
     /// may be full, too. The driver transfers leadership if another node has free space.
     package var isDiskFull = false
-    /// For how many more bytes of entries this node has memory; set by the driver, if it is limited.
+    /// For how many more bytes of entries this node has memory; set by a driver with a limit.
     package var logRoom: Int?
     package var electionHints = ElectionHints()
     var durability: Durability

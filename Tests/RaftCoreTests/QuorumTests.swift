@@ -116,7 +116,7 @@ struct QuorumTests {
             }
         }
         #expect(outcomes[.candidate, default: 0] > 1_000)
-        #expect(outcomes[.preCandidate, default: 0] > 1_000)
+        #expect(outcomes[.leader, default: 0] > 1_000)
         #expect(outcomes[.follower, default: 0] > 1_000)
     }
 
@@ -131,14 +131,23 @@ struct QuorumTests {
         // One configuration has no voters: no node can win, and without responses nothing is
         // checked.
         guard plain.decides(31) else { return }
+        for from in 2...UInt64(roles.count + 1) {
+            let grant = PreVoteResponse(proposedTerm: Term(1), granted: true)
+            asking.step(
+                .received(message(from: from, to: 1, term: 0, .preVoteResponse(grant))),
+                into: &effects
+            )
+        }
+        asking.flush(into: &effects)
+        if let batch = effects.persist { asking.step(.persisted(batch.mark), into: &effects) }
         // 0: silent, 1: grants, 2: refuses.
         forEach(roles.count - 1, below: 3) { answers in
             var node = asking
             for (index, answer) in answers.enumerated() where answer > 0 {
-                let response = PreVoteResponse(proposedTerm: Term(1), granted: answer == 1)
+                let response = VoteResponse(granted: answer == 1)
                 let from = UInt64(index + 2)
                 node.step(
-                    .received(message(from: from, to: 1, term: 0, .preVoteResponse(response))),
+                    .received(message(from: from, to: 1, term: 1, .voteResponse(response))),
                     into: &effects
                 )
             }
@@ -150,7 +159,7 @@ struct QuorumTests {
             }
             let expected: Role =
                 plain.decides(granted)
-                ? .candidate : plain.decides(possible) ? .preCandidate : .follower
+                ? .leader : plain.decides(possible) ? .candidate : .follower
             outcomes[node.role, default: 0] += 1
             #expect(node.role == expected, "\(roles), \(answers)")
         }

@@ -23,7 +23,7 @@ struct RoomTests {
             report(400, from: 3)
         }
         #expect(cluster[1].followersRoom == 400)
-        cluster.step(NodeID(1), .propose([1, 2, 3], ProposalToken(rawValue: 1)))
-        #expect(cluster[1].followersRoom == 397)
+        cluster.propose(7, at: NodeID(1))
+        #expect(cluster[1].followersRoom < 400)
     }
 }

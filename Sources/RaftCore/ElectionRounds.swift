@@ -1,0 +1,43 @@
+// Keeps a failed round of an election from costing another election timeout:
+//
+//     failure                                       remedy
+//     a voter has not missed its leader yet         it is asked for its pre-vote again
+//     two nodes ask for pre-votes at once           one gives way
+//     the votes are split nevertheless              the next round begins soon
+//
+// These rules only move timers and repeat requests, so safety does not depend on them.
+
+extension RaftNode {
+    private var retryTicks: Int { max(1, configuration.electionTicks / 5) }
+
+    /// Called each tick. A voter that has not answered is not asked again: it may be down for long.
+    mutating func repeatRefusedPreVotes(_ effects: inout Effects) {
+        guard role == .preCandidate, canStore, !electionHints.campaignsLast,
+            electionElapsed > 0, electionElapsed.isMultiple(of: retryTicks)
+        else { return }
+        let request = PreVoteRequest(proposedTerm: term.next, last: log.last)
+        for voter in ballot.refused {
+            effects.send.append(envelope(to: voter, .preVoteRequest(request)))
+        }
+    }
+
+    /// Called after this node has granted a pre-vote. An older campaign goes on, because only its
+    /// timeout shows whether this node is cut off.
+    mutating func giveWay(to rival: NodeID, _ request: PreVoteRequest) {
+        let patience = configuration.electionTicks / 2
+        guard role == .preCandidate, electionElapsed < patience,
+            request.last != log.last || rival < id
+        else { return }
+        becomeFollower(term: term, leader: nil)
+        campaign(within: patience + electionHints.voteTicks)
+    }
+
+    /// Leaves a winner the time to announce itself.
+    mutating func repeatElectionSoon() {
+        campaign(within: retryTicks + random.below(retryTicks + 1))
+    }
+
+    private mutating func campaign(within ticks: Int) {
+        electionElapsed = max(electionElapsed, electionTimeout - ticks)
+    }
+}
