@@ -261,6 +261,12 @@ extension NodeReport {
 
     package var isMemoryFull: Bool { memoryBytesMax > 0 && memoryBytes >= memoryBytesMax }
 
+    /// Whether the cluster can rely on what the node stores.
+    package var isCopy: Bool {
+        repairing == 0 && [.ok, .low].contains(disk)
+            && !storageFaults.contains(where: \.spoilsCopy)
+    }
+
     /// A short description of the node's state for operators.
     package var condition: String {
         if let problem { return isMember ? "\(problem)" : "not a member (\(problem))" }
@@ -279,7 +285,17 @@ extension NodeReport {
         if repairing > 0 { parts.append("repairs its log: does not vote in \(repairing) groups") }
         if isMemoryFull { parts.append("its memory is full: it accepts no new data") }
         if let problem = disk.problem { parts.append(problem) }
-        if let ailment { parts.append("unfit to lead, because \(ailment.text)") }
+        if !storageFaults.isEmpty {
+            let texts = storageFaults.map(\.text).joined(separator: ", and ")
+            parts.append("\(texts): see its log, and docs/operations/storage-faults.md")
+        }
+        if let ailment {
+            parts.append(
+                isOnProbation
+                    ? "serves, but does not lead for a while after a fault (\(ailment.name))"
+                    : "unfit to lead, because \(ailment.text)"
+            )
+        }
         if !badLinks.isEmpty {
             parts.append("has a bad link to \(badLinks.joined(separator: ", "))")
         }
@@ -291,7 +307,8 @@ extension DiskCondition {
     /// A description of the disk's problem; `nil` if there is none.
     fileprivate var problem: String? {
         switch self {
-        case .ok: nil
+        // `storageFaults` has the details.
+        case .ok, .failing: nil
         case .stalled: "its disk does not respond"
         case .low: "its disk is nearly full: free some space"
         case .full: "its disk is full: free some space"

@@ -118,10 +118,7 @@ private struct GroupHealth {
 
     /// The nodes that know the leader, and can vote and store entries.
     private var working: [NodeReport] {
-        nodes.filter { node in
-            knowsLeader(node) && node.repairing == 0 && node.disk != .stalled && node.disk != .full
-                && node.refusedBy.isEmpty
-        }
+        nodes.filter { knowsLeader($0) && $0.isCopy && $0.refusedBy.isEmpty }
     }
 
     private var voterSets: [[UInt64]] {
@@ -134,7 +131,7 @@ private struct GroupHealth {
         guard let leader else { return false }
         let voters = nodes.filter { leader.isPlaced && voterSets.joined().contains($0.id) }
         return (voters + [leader]).contains(where: \.isMemoryFull)
-            || [.low, .full].contains(leader.disk)
+            || [.low, .full].contains(leader.disk) || leader.storageFaults.contains(.lostLog)
     }
 
     /// Returns by how many voters `candidates` exceed a majority; negative if they are too few.

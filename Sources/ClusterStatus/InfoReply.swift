@@ -66,6 +66,8 @@ package enum DiskCondition: String, Sendable {
     case low
     /// The disk is full: nothing can be written.
     case full
+    /// A `StorageFault` spoils the node's copy of the data.
+    case failing
     /// The node reports a state that this version does not know.
     case unknown
 }

@@ -35,6 +35,8 @@ package struct NodeReport: Sendable {
     package var clockDisputeSeconds = 0
 
     package var ailment: Ailment?
+    /// Whether the ailment shows no longer.
+    package var isOnProbation = false
     /// The names of the peers to which the node has a bad link.
     package var badLinks: [String] = []
     /// Whether the node leads only if it must, for one of these reasons or by its configuration.
@@ -53,6 +55,7 @@ package struct NodeReport: Sendable {
     package var usedShares: [String: UInt64] = [:]
     package var disk = DiskCondition.ok
     package var diskFreeBytes: UInt64?
+    package var storageFaults: [StorageFault] = []
     /// The number of groups in which the node has lost part of its log and is repairing it from
     /// other nodes. It does not vote in them.
     package var repairing = 0
@@ -233,8 +236,7 @@ extension NodeReport {
             lines.append("logged_time_behind_seconds:\(loggedSecondsBehind)")
         }
         if clockDisputeSeconds > 0 { lines.append("clock_dispute_seconds:\(clockDisputeSeconds)") }
-        if let ailment { lines.append("unfit:\(ailment.name)") }
-        if !badLinks.isEmpty { lines.append("bad_links:\(badLinks.joined(separator: ","))") }
+        lines += healthLines
         if lastLogoutList > 0 { lines.append("last_logout_list_time:\(lastLogoutList)") }
         if !imports.isEmpty {
             lines.append("imports:" + imports.map(String.init).joined(separator: ","))
@@ -247,6 +249,16 @@ extension NodeReport {
         if let restored { lines.append("restored:\(restored)") }
         lines += unknownIDs.lines("unknown_ids") + denials.lines("denials")
         for (number, group) in groups.enumerated() { lines.append("group\(number):\(group.text)") }
+        return lines
+    }
+
+    private var healthLines: [String] {
+        var lines = ailment.map { ["unfit:\($0.name)"] } ?? []
+        if isOnProbation { lines.append("on_probation:1") }
+        if !badLinks.isEmpty { lines.append("bad_links:\(badLinks.joined(separator: ","))") }
+        if !storageFaults.isEmpty {
+            lines.append("storage_faults:" + storageFaults.map(\.rawValue).joined(separator: ","))
+        }
         return lines
     }
 
@@ -303,7 +315,8 @@ extension NodeReport {
         refuses = list("refuses_disks_of").compactMap { UInt64($0) }
         waitsFor = list("waits_for")
         ailment = Ailment.allCases.first { $0.name == info["unfit"] }
-        badLinks = list("bad_links")
+        (badLinks, isOnProbation) = (list("bad_links"), info["on_probation"] == "1")
+        storageFaults = list("storage_faults").compactMap(StorageFault.init)
         leadsLast = info["leads_last"] == "1"
         isStopping = info["stopping"] == "1"
         isAwaitingUsers = info["awaiting_users"] == "1"

@@ -23,7 +23,8 @@ extension NodeReport {
             "clientsRefused": .number(clients.refused), "repairing": .number(repairing),
             "restored": .text(origin), "sessions": .number(sessions), "values": .number(values),
             "lastBackupSeconds": .number(lastBackup), "unfit": .text(ailment?.name),
-            "badLinks": .list(badLinks.map { .text($0) }),
+            "onProbation": .flag(isOnProbation), "badLinks": .list(badLinks.map { .text($0) }),
+            "storageFaults": .list(storageFaults.map { .text($0.rawValue) }),
             "residentBytes": residentBytes.map { .number($0) } ?? .null,
             "roundTripMicroseconds": Self.json(roundTrips.map { ("\($0.key)", $0.value) }),
         ]

@@ -8,7 +8,8 @@
 //     unsteady     two peers have seen it crash or fall silent twice within five minutes
 //     bad link     it has a bad link to a peer that is no more to blame; a third node should lead
 //
-// A finding lasts for a `Probation`. If most nodes or links are bad, none counts.
+// A finding lasts for a `Probation`. While most nodes have symptoms, they report them, but keep
+// leading. If most links are bad, none counts. Whether the node can serve is judged by `Service`.
 //
 // It must never forbid a node to lead or vote: that node may have the only complete log.
 
@@ -28,6 +29,8 @@ package struct Fitness: Sendable {
         package var writes = (count: 0, milliseconds: 0, bytes: 0)
         /// For how many ticks the disk has been busy with its current work.
         package var diskTicks = 0
+        /// Whether the node's files are in place, and it can store snapshots.
+        package var isCopy = true
 
         package init(at now: Int, peers: [(id: NodeID, silentTicks: Int)]) {
             (self.now, self.peers) = (now, peers)
@@ -48,6 +51,11 @@ package struct Fitness: Sendable {
         /// Since when this node shares the blame for a bad link to the peer.
         var blamedSince: Int?
         var badLink = Probation()
+        var servedAt: Int?
+
+        func hasFailed(justBefore now: Int) -> Bool {
+            suspicion.isRunning(at: now) && failedAt.map { now - $0 < 10_000 } == true
+        }
 
         /// A single failure costs no trust.
         mutating func fail(at now: Int) {
@@ -79,8 +87,11 @@ package struct Fitness: Sendable {
     private var stalls = Delay(floor: 150)
     private var disk = Delay(floor: 100)
     private var lastWrite = 0
+    private var fullLinkAt = -Symptoms.memory
+    private var symptoms = Symptoms()
     private var lastAilment: Ailment?
     private var probation = Probation()
+    private var service = Service()
 
     package init(
         of id: NodeID,
@@ -119,6 +130,16 @@ package struct Fitness: Sendable {
         peers[index].link.current += traffic
     }
 
+    /// Records which peers have returned a full-size frame.
+    package mutating func recordTest(reaching reached: [NodeID]) {
+        let hasPassed = isMajority(1 + peers.count { reached.contains($0.id) })
+        // The silence of dead peers proves nothing.
+        if hasPassed || hasWitnesses && !isAnyLinkFull { service.recordTest(hasPassed: hasPassed) }
+    }
+
+    /// Notes that this node sends much to others than its peers, such as a backup.
+    package mutating func recordBulkTransfer() { fullLinkAt = now }
+
     /// Returns `true` if `vitals` and `judgement` are new, and the vitals must be sent.
     package mutating func tick(_ sample: Sample) -> Bool {
         ticks += 1
@@ -144,12 +165,15 @@ package struct Fitness: Sendable {
         vitals.complaints = peers.filter { $0.vitals == nil || $0.link.isBad }.map(\.id)
         vitals.doubts = peers.filter { $0.vitals == nil || $0.link.isDoubtful }.map(\.id)
         vitals.suspects = peers.filter { $0.suspicion.isRunning(at: now) }.map(\.id)
+        vitals.recentSuspects = peers.filter { $0.hasFailed(justBefore: now) }.map(\.id)
         judgeLinks()
+        if service.hasFailedTest { find(.network) }
         // Hand over in time: at `diskStallTicks` a leader steps down without a successor.
-        conclude(
-            isDiskStuck: sample.diskTicks > diskStallTicks / 2
-                && disk.standsOut(waiting, among: reports.map(\.diskMilliseconds))
-        )
+        let isDiskStuck =
+            sample.diskTicks > diskStallTicks / 2
+            && disk.standsOut(waiting, among: reports.map(\.diskMilliseconds))
+        conclude(atBest: !sample.isCopy ? .lowOnSpace : isDiskStuck ? .unfit : .fit)
+        judgeService()
         return true
     }
 
@@ -164,8 +188,11 @@ package struct Fitness: Sendable {
 
     private var ailment: Ailment? { probation.isRunning(at: now) ? lastAilment : nil }
 
+    private var isAnyLinkFull: Bool { vitals.fillsLink || reports.contains(where: \.fillsLink) }
+
     private mutating func find(_ new: Ailment) {
-        if new.rawValue < ailment?.rawValue ?? .max { lastAilment = new }
+        symptoms.record(new, at: now)
+        lastAilment = symptoms.first(at: now)
         probation.restart(at: now)
     }
 
@@ -199,7 +226,10 @@ package struct Fitness: Sendable {
         {
             find(.slowDisk)
         }
-        for index in peers.indices { peers[index].link.endSecond() }
+        if peers.contains(where: \.link.isFull) { fullLinkAt = now }
+        vitals.fillsLink = now - fullLinkAt < Symptoms.memory
+        let isFull = isAnyLinkFull
+        for index in peers.indices { peers[index].link.endSecond(isAnyLinkFull: isFull) }
         second = (now, 0, 0, 0)
     }
 
@@ -223,7 +253,10 @@ package struct Fitness: Sendable {
         var (ownFaults, isConfirmed) = (0, false)
         for (index, peer) in peers.enumerated() {
             let theirs = badLinks[peer.id]?.count ?? 0
-            let isPeerToBlame = peer.vitals?.ailment != nil || theirs > max(1, own.count)
+            // A peer that is cured, or has only a slow disk, explains no second bad link.
+            let isPeerSick =
+                peer.vitals.map { own.count > 1 ? !Service.isServing($0) : $0.ailment != nil }
+            let isPeerToBlame = isPeerSick == true || theirs > max(1, own.count)
             if isPeerToBlame { peers[index].badLink = Probation() }
             guard own.contains(peer.id), !isPeerToBlame else {
                 peers[index].blamedSince = nil
@@ -242,12 +275,15 @@ package struct Fitness: Sendable {
         if isConfirmed, ownFaults >= 2 || ailment == .network { find(.network) }
     }
 
-    private mutating func conclude(isDiskStuck: Bool) {
+    private mutating func conclude(atBest: Standing) {
         let accusers = peers.filter { $0.vitals?.suspects.contains(id) == true }.map(\.id)
-        vitals.ailment = ailment ?? (accusers.count >= 2 ? .unsteady : nil)
-        let isEpidemic = isMajority((reports + [vitals]).count { $0.ailment != nil })
+        let hasJustFailed = reports.count { $0.recentSuspects.contains(id) } >= 2
+        let symptom = symptoms.first(at: now) ?? (hasJustFailed ? .unsteady : nil)
+        vitals.ailment = symptom ?? ailment ?? (accusers.count >= 2 ? .unsteady : nil)
+        vitals.hasSymptom = symptom != nil
+        let isEpidemic = isMajority((reports + [vitals]).count(where: \.hasSymptom))
         var new = Judgement()
-        new.ailment = isEpidemic ? nil : vitals.ailment
+        (new.ailment, new.hasSymptom) = (vitals.ailment, vitals.hasSymptom)
         new.voteTicks[id] = voteTicks(vitals)
         for (index, peer) in peers.enumerated() {
             // A node with a bad network suspects all its peers, and must still hand over to them.
@@ -256,11 +292,12 @@ package struct Fitness: Sendable {
             // Two nodes suspect each other if the link between them keeps failing.
             let isFlapping = isSuspect && accusers == [peer.id] && peer.vitals?.ailment == nil
             if isFlapping { peers[index].badLink.restart(at: now) }
-            // Every other ailment also makes good links look bad.
-            if [nil, .slowDisk].contains(vitals.ailment), peer.badLink.isRunning(at: now) {
-                new.badLinks.append(peer.id)
+            // Every other symptom also makes good links look bad.
+            if ![nil, .slowDisk].contains(symptom) || vitals.ailment == .network {
+                peers[index].badLink = Probation()
             }
-            let standing = max(peer.vitals?.standing ?? .fit, isSuspect ? .unfit : .fit)
+            if peers[index].badLink.isRunning(at: now) { new.badLinks.append(peer.id) }
+            let standing = max(peer.vitals?.standing ?? .fit, isSuspect ? .onProbation : .fit)
             if standing > .fit { new.peerStandings[peer.id] = standing }
             if peer.isAlive { new.voteTicks[peer.id] = peer.vitals.map(voteTicks) ?? 0 }
             if let report = peer.vitals,
@@ -270,12 +307,27 @@ package struct Fitness: Sendable {
             }
         }
         if !hasWitnesses || isMajority(new.shakyPeers.count) { new.shakyPeers = [] }
-        let isUnfit = new.ailment != nil || isDiskStuck
-        new.standing = max(bestStanding, isUnfit ? .unfit : new.badLinks.isEmpty ? .fit : .badLink)
-        let fit = peers.count { ($0.vitals?.standing ?? ($0.isAlive ? .fit : .stopping)) < .unfit }
-        new.sendsClientsAway = new.ailment != nil && isMajority(fit)
+        new.standing = max(bestStanding, atBest, new.badLinks.isEmpty ? .fit : .badLink)
+        if new.ailment != nil, !isEpidemic {
+            new.standing = max(new.standing, new.hasSymptom ? .unfit : .onProbation)
+        }
         vitals.standing = new.standing
         judgement = new
+    }
+
+    private mutating func judgeService() {
+        for (index, peer) in peers.enumerated() {
+            if peer.vitals.map(Service.isServing) ?? peer.isAlive {
+                peers[index].servedAt = now
+            } else if peer.vitals != nil {
+                peers[index].servedAt = nil
+            }
+        }
+        // To a node with a bad network, healthy peers fall silent for moments.
+        let serving = peers.count { $0.servedAt.map { now - $0 < Symptoms.memory } == true }
+        let obstacle = service.obstacle(vitals, at: now)
+        judgement.sendsClientsAway = isMajority(serving) ? obstacle : nil
+        judgement.needsTest = service.needsTest(vitals)
     }
 
     /// The candidate, and then each voter, needs three syncs.

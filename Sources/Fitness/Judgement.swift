@@ -5,9 +5,13 @@ package import RaftCore
 package struct Judgement: Equatable, Sendable {
     package internal(set) var standing = Standing.fit
     package internal(set) var ailment: Ailment?
+    /// Whether the ailment has shown in the last seconds; if not, the node is on probation.
+    package internal(set) var hasSymptom = false
     package internal(set) var badLinks: [NodeID] = []
-    /// Whether clients should leave this node: it is unfit, and a majority is fit.
-    package internal(set) var sendsClientsAway = false
+    /// Why clients should leave this node (`Service`); `nil` if they need not.
+    package internal(set) var sendsClientsAway: Ailment?
+    /// Whether the node must send full-size frames to its peers, for `Fitness.recordTest`.
+    package internal(set) var needsTest = false
     /// Peers with signs of an ailment, which will soon give up their groups if the signs last.
     package internal(set) var shakyPeers: [NodeID] = []
     /// The peers that are less than fit. An older release sends no vitals, and so is fit.

@@ -2,7 +2,7 @@
 //
 //     if                                          to
 //     a voter has a better `Standing`             one of the best, if possible the preferred leader
-//     the preferred leader stands equally well    that node, unless both are unfit
+//     the preferred leader stands equally well    that node, unless both are or were unfit
 //
 // A leader never rates a peer better than that peer rates itself. So each transfer is an
 // improvement, and leadership settles even if the nodes disagree.
@@ -81,7 +81,7 @@ package struct LeaderBalance: Sendable {
             return (voter, max(reported, contact.isLowOnSpace ? .lowOnSpace : .fit))
         }
         guard let best = eligible.map(\.standing).min(),
-            best < standing || best == standing && best < .unfit || isStopping
+            best < standing || best == standing && best < .onProbation || isStopping
         else { return nil }
         let choices = eligible.filter { $0.standing == best }.map(\.voter)
         let preferred = raft.membership.preferredLeader(of: group)

@@ -1,5 +1,18 @@
 // Condenses measurements, second by second, so that a single hiccup is no symptom.
 
+/// The ailments that have shown in the last seconds.
+struct Symptoms: Sendable {
+    /// Milliseconds.
+    static let memory = 4_000
+    private var seenAt: [Ailment: Int] = [:]
+
+    mutating func record(_ ailment: Ailment, at now: Int) { seenAt[ailment] = now }
+
+    func first(at now: Int) -> Ailment? {
+        Ailment.allCases.first { seenAt[$0].map { now - $0 < Self.memory } == true }
+    }
+}
+
 /// A delay that a node compares with those of its peers.
 struct Delay: Sendable {
     /// Shorter delays hardly bother users.
@@ -34,6 +47,8 @@ package struct Traffic: Sendable {
     package var lostPackets: Int
     /// Connections that could not be opened, or whose data was never acknowledged.
     package var failures: Int
+    /// How often a connection carried much, and had more waiting.
+    package var timesFull = 0
 
     package init(sentPackets: Int = 0, lostPackets: Int = 0, failures: Int = 0) {
         (self.sentPackets, self.lostPackets, self.failures) = (sentPackets, lostPackets, failures)
@@ -43,6 +58,7 @@ package struct Traffic: Sendable {
         left.sentPackets += right.sentPackets
         left.lostPackets += right.lostPackets
         left.failures += right.failures
+        left.timesFull += right.timesFull
     }
 }
 
@@ -53,8 +69,12 @@ struct LinkQuality: Sendable {
     private(set) var isBad = false
     private(set) var isDoubtful = false
 
-    mutating func endSecond() {
-        seconds = seconds.suffix(9) + [current]
+    /// One burst does not fill a link.
+    var isFull: Bool { current.timesFull >= 2 }
+
+    /// A full link overflows its queues, which other links share. That is no damage.
+    mutating func endSecond(isAnyLinkFull: Bool) {
+        seconds = seconds.suffix(9) + [isAnyLinkFull ? Traffic() : current]
         current = Traffic()
         let sum = seconds.reduce(into: Traffic(), +=)
         // A lost packet can delay a request by 200 ms, so 2 % is plenty. An idle link needs a

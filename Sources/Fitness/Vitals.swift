@@ -28,25 +28,30 @@ package enum Ailment: UInt8, CaseIterable, Sendable {
 }
 
 /// How suitable a node is as a leader. The least is the best.
-package enum Standing: UInt8, Comparable, Sendable {
+package enum Standing: Comparable, Sendable {
     case fit
     /// By its configuration.
     case lastResort
     /// One peer would not reach it well.
     case badLink
+    /// It was unfit, and shows no symptom now.
+    case onProbation
     case unfit
+    /// Or it cannot store its data for another reason.
     case lowOnSpace
     case stopping
-
-    package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 }
 
 package struct Vitals: Hashable, Sendable {
     /// Differs after each start.
     package var process: UInt64 = 0
     package var standing = Standing.fit
-    /// Set even if it does not count, because most nodes have one.
+    /// It stays for the whole probation.
     package var ailment: Ailment?
+    /// Whether the ailment has shown in the last seconds.
+    package var hasSymptom = false
+    /// Whether the node has more to send to a peer than their link carries.
+    package var fillsLink = false
     /// For how much of a recent second the process did not run.
     package var stalledMilliseconds = 0
     /// How long recent writes to the log took, or the current one has taken.
@@ -59,8 +64,12 @@ package struct Vitals: Hashable, Sendable {
     package var doubts: [NodeID] = []
     /// The peers that this node has seen fail repeatedly.
     package var suspects: [NodeID] = []
+    /// Those of them that have failed in the last seconds.
+    package var recentSuspects: [NodeID] = []
 
     package static let millisecondsMax = 60_000
 
     package init() {}
+
+    var symptom: Ailment? { hasSymptom ? ailment : nil }
 }

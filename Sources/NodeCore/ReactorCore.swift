@@ -109,13 +109,14 @@ package final class ReactorCore {
 
     // MARK: Inputs
 
-    package func tick(space: SpaceLevel) {
+    /// `isCopy` is `false` while the node cannot store snapshots.
+    package func tick(space: SpaceLevel, isCopy: Bool = true) {
         view.ticks += 1
         checkForPause(at: host.now)
         hostsTime = compareClocks()
         balance.judgement = shared.fitness.withLockedValue(\.judgement)
         for case let group? in groups {
-            group.replica.space = space
+            (group.replica.space, group.replica.storesSnapshots) = (space, isCopy)
             group.hasFullVoter = fullVoter(of: group) != nil
             let hints = group.replica.inspect { balance.judgement.electionHints(for: $0.raft) }
             group.replica.tick(at: host.now, hints: hints, into: &group.effects)

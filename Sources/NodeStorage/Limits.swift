@@ -7,6 +7,8 @@ enum Limits {
     /// Nanoseconds between checks of free space during writes. At 1 GB/s this is 10 MB, a third of
     /// the default reserve.
     static let spaceCheckInterval: UInt64 = 10_000_000
+    /// Nanoseconds between checks that the log's files are in their directory.
+    static let journalCheckInterval: UInt64 = 150_000_000
     /// Nanoseconds between counts of the unused bytes in the log file, while free space is ample.
     static let reusableCountInterval: UInt64 = 1_000_000_000
     /// Nanoseconds between slices of log cleaning during writes, unless the cleaner would fall

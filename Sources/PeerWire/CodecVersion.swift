@@ -28,7 +28,7 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     case v4 = 4
     /// Adds vitals.
     case v5 = 5
-    /// Adds the group's time to messages, and a follower's room to its answers.
+    /// Adds the group's time, a follower's room, and the present symptoms of a node.
     case v6 = 6
 
     package static let latest = CodecVersion.v6

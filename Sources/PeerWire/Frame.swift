@@ -23,7 +23,8 @@
 //                  count | bytes of applications
 //       lead       group | term | level:1 | excluded at (index, 0 for not) | count | events
 //     vitals       from | to | process:8 | standing:1 | ailment:1 (0 for none) | stalled | disk |
-//                  write | count | complaints | count | doubts | count | suspects
+//                  write | count | complaints | count | doubts | count | suspects,
+//                  and from version 6: count | recent suspects | hasSymptom:1 | fillsLink:1
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
 // node ids, so a node can detect a misdirected frame. A message frame is for one group, a
@@ -204,4 +205,17 @@ extension Heartbeats: RandomAccessCollection {
 extension Frame {
     /// The size of length and checksum.
     static let prefixBytes = 8
+}
+
+extension Standing {
+    /// The last came with version 6.
+    static let byCode: [Standing] = [
+        .fit, .lastResort, .badLink, .unfit, .lowOnSpace, .stopping, .onProbation,
+    ]
+}
+
+extension Vitals {
+    static func lists(in version: CodecVersion) -> [WritableKeyPath<Vitals, [NodeID]>] {
+        [\.complaints, \.doubts, \.suspects] + (version >= .v6 ? [\.recentSuspects] : [])
+    }
 }

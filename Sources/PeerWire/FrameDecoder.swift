@@ -88,29 +88,34 @@ package struct FrameDecoder: Sendable {
             frame = .notice(try readNotice(&reader, version))
         case .vitals:
             let (from, to) = (NodeID(try reader.readVarint()), NodeID(try reader.readVarint()))
-            frame = .vitals(try readVitals(&reader), from: from, to: to)
+            frame = .vitals(try readVitals(&reader, version), from: from, to: to)
         }
         try reader.expectEnd()
         return frame
     }
 
-    private func readVitals(_ reader: inout ByteReader) throws(DecodeError) -> Vitals {
+    private func readVitals(
+        _ reader: inout ByteReader,
+        _ version: CodecVersion
+    ) throws(DecodeError) -> Vitals {
         var vitals = Vitals()
         vitals.process = try reader.readUInt64()
         let (standing, ailment) = (try reader.readUInt8(), try reader.readUInt8())
         vitals.ailment = Ailment(rawValue: ailment)
-        guard let known = Standing(rawValue: standing), vitals.ailment != nil || ailment == 0 else {
+        guard standing < Standing.byCode.count, vitals.ailment != nil || ailment == 0 else {
             throw .invalid("unknown standing or ailment")
         }
-        vitals.standing = known
+        vitals.standing = Standing.byCode[Int(standing)]
         vitals.stalledMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
         vitals.diskMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
         vitals.writeMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
-        for nodes in [\Vitals.complaints, \.doubts, \.suspects] {
+        for nodes in Vitals.lists(in: version) {
             for _ in 0..<(try reader.readCount(limit: Limits.knownPeersMax)) {
                 vitals[keyPath: nodes].append(NodeID(try reader.readVarint()))
             }
         }
+        vitals.hasSymptom = version >= .v6 ? try reader.readFlag() : vitals.ailment != nil
+        if version >= .v6 { vitals.fillsLink = try reader.readFlag() }
         return vitals
     }
 

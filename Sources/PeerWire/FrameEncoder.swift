@@ -142,14 +142,20 @@ package struct FrameEncoder: Sendable {
         scratch.writeVarint(from.rawValue)
         scratch.writeVarint(to.rawValue)
         scratch.write(vitals.process)
-        scratch.write(vitals.standing.rawValue)
+        let isUnknown = version < .v6 && vitals.standing == .onProbation
+        let code = Standing.byCode.firstIndex(of: isUnknown ? .unfit : vitals.standing)
+        scratch.write(UInt8(code ?? 0))
         scratch.write(vitals.ailment?.rawValue ?? 0)
         scratch.writeCount(vitals.stalledMilliseconds)
         scratch.writeCount(vitals.diskMilliseconds)
         scratch.writeCount(vitals.writeMilliseconds)
-        for nodes in [vitals.complaints, vitals.doubts, vitals.suspects] {
+        for nodes in Vitals.lists(in: version).map({ vitals[keyPath: $0] }) {
             scratch.writeCount(nodes.count)
             for node in nodes { scratch.writeVarint(node.rawValue) }
+        }
+        if version >= .v6 {
+            scratch.write(vitals.hasSymptom)
+            scratch.write(vitals.fillsLink)
         }
         finish(into: &buffer)
     }

@@ -74,6 +74,8 @@ package struct Replica: Sendable {
     private var stopReason: StopReason?
     /// The free space that the driver last measured. It applies to all later requests.
     package var space = SpaceLevel.ample { didSet { updateCandidacy() } }
+    /// If not, the log would grow without end, so a follower takes only the entries that it must.
+    package var storesSnapshots = true
     /// A leader refuses the commands that do not fit. The driver updates it before each turn.
     package var memoryLimit: MemoryLimit? {
         // An entry may also replace a value that a snapshot pins.

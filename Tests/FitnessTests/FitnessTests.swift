@@ -31,6 +31,7 @@ struct FitnessTests {
     }
 
     private var ailments: [Ailment?] { nodes.map(\.judgement.ailment) }
+    private var away: [Ailment?] { nodes.map(\.judgement.sendsClientsAway) }
     private var standings: [Standing] { nodes.map(\.judgement.standing) }
 
     private mutating func run(seconds: Int, failingFromFirstTo failing: [Int] = []) {
@@ -64,7 +65,53 @@ struct FitnessTests {
         }
         run(seconds: 3)
         #expect(ailments == [.slowDisk, nil, nil])
-        #expect(nodes.map(\.judgement.sendsClientsAway) == [true, false, false])
+    }
+
+    @Test("a node with a slow disk keeps its clients, unless the disk is stuck")
+    mutating func servingWithSlowDisk() {
+        for (time, isAway) in [(400, false), (2_000, true), (120, false)] {
+            syncMilliseconds[0] = time
+            run(seconds: 6)
+            #expect(standings[0] == .unfit && away == [isAway ? .slowDisk : nil, nil, nil])
+        }
+    }
+
+    @Test("a cured node takes clients within seconds, and shields no sick one")
+    mutating func cure() {
+        lateMilliseconds[0] = 60
+        run(seconds: 5)
+        #expect(away == [.stalls, nil, nil])
+        (lateMilliseconds[0], syncMilliseconds[1]) = (0, 300)
+        run(seconds: 12)
+        #expect(standings == [.onProbation, .unfit, .fit] && away == [nil, nil, nil])
+    }
+
+    @Test("a node with a bad network returns when its test passes, however long that takes")
+    mutating func test() {
+        run(seconds: 8, failingFromFirstTo: [1, 2])
+        #expect(away == [.network, nil, nil] && nodes[0].judgement.needsTest)
+        nodes[0].recordTest(reaching: [])
+        run(seconds: 60)
+        #expect(away == [.network, nil, nil] && standings[0] == .unfit)
+        for _ in 0..<5 {
+            nodes[0].recordTest(reaching: [NodeID(2)])
+            run(seconds: 1)
+        }
+        #expect(away == [nil, nil, nil] && standings[0] == .onProbation)
+    }
+
+    @Test("lost packets count only while no node fills a link", arguments: [0, 2])
+    mutating func fullLink(timesFull: Int) {
+        var bulk = Traffic(sentPackets: 700)
+        bulk.timesFull = timesFull
+        for _ in 0..<12 {
+            nodes[1].record(bulk, to: NodeID(1))
+            for peer in [1, 2] {
+                nodes[0].record(Traffic(sentPackets: 50, lostPackets: 5), to: Self.id(peer))
+            }
+            run(seconds: 1)
+        }
+        #expect(ailments == [timesFull == 0 ? .network : nil, nil, nil])
     }
 
     @Test("late ticks are stalls only if the node was not busy", arguments: [0, 30])
@@ -75,12 +122,19 @@ struct FitnessTests {
         #expect(nodes[0].judgement.shakyPeers == (busy == 0 ? [NodeID(2)] : []))
     }
 
-    @Test("if most nodes are unfit, none is")
+    @Test("if most nodes are unfit, they report it, but keep leading")
     mutating func epidemic() {
         (syncMilliseconds[0], lateMilliseconds[1]) = (300, 60)
         run(seconds: 6)
-        #expect(nodes.map(\.vitals.ailment) == [.slowDisk, .stalls, nil])
+        #expect(ailments == [.slowDisk, .stalls, nil])
         #expect(standings == [.fit, .fit, .fit])
+    }
+
+    @Test("clients are sent away only while a majority serves")
+    mutating func needed() {
+        (lateMilliseconds[0], nodes[1].bestStanding) = (60, .stopping)
+        run(seconds: 6)
+        #expect(ailments[0] == .stalls && away[0] == nil)
     }
 
     @Test("failing forwards demote both ends, until a second link shows which end is to blame")

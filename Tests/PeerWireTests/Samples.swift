@@ -121,16 +121,21 @@ func samples(_ version: CodecVersion) -> [Frame] {
         return version == .v1 ? frame : coalesced(frame)
     }
     return [.hello(greeting)] + messages + (version == .v1 ? [] : notices)
-        + (version < .v3 ? [] : [placedNotice(version)]) + (version < .v5 ? [] : [vitals()])
+        + (version < .v3 ? [] : [placedNotice(version)]) + (version < .v5 ? [] : [vitals(version)])
         + (version < .v6 ? [] : timedFrames())
 }
 
-private func vitals() -> Frame {
+private func vitals(_ version: CodecVersion) -> Frame {
     var vitals = Vitals()
     (vitals.process, vitals.standing, vitals.ailment) = (.max - 1, .unfit, .slowDisk)
     (vitals.stalledMilliseconds, vitals.diskMilliseconds) = (7, Vitals.millisecondsMax)
     (vitals.complaints, vitals.suspects) = ([NodeID(2), NodeID(300)], [NodeID(4)])
     (vitals.doubts, vitals.writeMilliseconds) = ([NodeID(5)], 200)
+    vitals.hasSymptom = version < .v6
+    if version >= .v6 {
+        (vitals.standing, vitals.fillsLink) = (.onProbation, true)
+        vitals.recentSuspects = [NodeID(4)]
+    }
     return .vitals(vitals, from: NodeID(1), to: NodeID(2))
 }
 

@@ -13,6 +13,9 @@ struct RunTests {
         #expect(SickCluster(seed: 1, fault: fault).run() == nil)
     }
 
+    @Test("A second sick machine shields no other", .slow, arguments: 1...4 as ClosedRange<UInt64>)
+    func twoSicknesses(seed: UInt64) { #expect(TwiceSickCluster(seed: seed).run() == nil) }
+
     @Test(
         "A full store stays within its host under each load",
         .slow,

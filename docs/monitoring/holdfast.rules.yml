@@ -112,6 +112,13 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} did not finish a write for seconds"
 
+      - alert: HoldfastStorageFault
+        expr: holdfast_storage_fault == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the storage of {{ $labels.instance }} has the fault {{ $labels.fault }}"
+
       - alert: HoldfastDiskFull
         expr: holdfast_disk_condition{condition=~"low|full"} == 1
         for: 1m

@@ -162,6 +162,7 @@ tests:
       - {series: 'holdfast_gateway_checks_total{status="200", instance="n1"}', values: '0+900x30'}
       - {series: 'holdfast_gateway_checks_total{status="503", instance="n1"}', values: '0+30x30'}
       - {series: 'holdfast_http_connections_dropped_total{instance="n1"}', values: '0+5x30'}
+      - {series: 'holdfast_storage_fault{fault="snapshots", instance="n1"}', values: '1x30'}
       - {series: 'holdfast_unfit{cause="stalls", instance="n1"}', values: '1x30'}
       - {series: 'holdfast_clock_error_seconds{instance="n1"}', values: '60x30'}
       - {series: 'holdfast_session_events_total{event="mark-evicted", instance="n1"}', values: '0+5x30'}
@@ -184,6 +185,7 @@ tests:
           - {labels: '{alertname="HoldfastMemoryNearlyFull"}', value: 1}
           - {labels: '{alertname="HoldfastMachineMemoryLow"}', value: 1}
           - {labels: '{alertname="HoldfastWritesSlowed"}', value: 1}
+          - {labels: '{alertname="HoldfastStorageFault"}', value: 1}
           - {labels: '{alertname="HoldfastNodeUnfit"}', value: 1}
           - {labels: '{alertname="HoldfastClockWrong"}', value: 1}
           - {labels: '{alertname="HoldfastAppNearlyFull"}', value: 1}

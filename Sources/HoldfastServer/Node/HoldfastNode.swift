@@ -16,6 +16,7 @@
 //     4. Stop the reactors, finish the queued writes, and close the log.
 
 import ClusterConfig
+import ClusterStatus
 import HttpPort
 import LogStore
 package import Logging
@@ -183,6 +184,7 @@ package struct HoldfastNode: Service {
         _ manager: ServiceManager,
         _ logger: Logger
     ) async throws(StartError) -> HoldfastNode {
+        space.faults.set(.applyRecord, recovered.replicas[0].onApply == nil)
         let (context, reactors) = recovered.makeReactors(
             on: Array(loops.makeIterator()),
             configuration,
@@ -249,8 +251,9 @@ package struct HoldfastNode: Service {
             async let certificates: Void = CertificateWatch(context: context).run()
             async let users: Void = UserWatch(context: context, reactors: reactors).run()
             async let history: Void = context.recordHistory()
+            async let links: Void = LinkTest(context: context).run()
             await RemovalWatch(context: context, reactors: reactors).run()
-            _ = await (service, joiners, certificates, users, history)
+            _ = await (service, joiners, certificates, users, history, links)
         }
         let reporter = Task { [context, reactors] in
             await EventReporter(context: context, reactors: reactors).run()

@@ -15,6 +15,9 @@ struct LinkStatistics: Sendable {
 
     var info: tcp_info { withUnsafeBytes(of: words) { $0.loadUnaligned(as: tcp_info.self) } }
 
+    /// From `tcpi_notsent_bytes`.
+    var hasUnsent: Bool { words[36] > 0 }
+
     /// Returns the traffic since `totals`. The counts wrap around.
     func traffic(updating totals: inout Traffic) -> Traffic {
         // `tcpi_data_segs_out`, and `tcpi_dsack_dups`: packets that were repeated needlessly.
@@ -22,9 +25,14 @@ struct LinkStatistics: Sendable {
         // `tcpi_bytes_sent` came with the latter, in Linux 4.19.
         guard words[50] | words[51] != 0 else { return Traffic() }
         defer { totals = Traffic(sentPackets: Int(sent), lostPackets: Int(lost)) }
-        return Traffic(
+        var new = Traffic(
             sentPackets: Int(sent &- UInt32(totals.sentPackets)),
             lostPackets: Int(Int32(bitPattern: lost &- UInt32(totals.lostPackets)))
         )
+        // Data also waits on a damaged link, but there the window is small.
+        if hasUnsent, info.tcpi_snd_cwnd >= 16, new.sentPackets - new.lostPackets >= 32 {
+            new.timesFull = 1
+        }
+        return new
     }
 }

@@ -76,6 +76,9 @@ final class PeerLink: TurnTaker {
     private var hasSent = false
     /// The totals of the current connection at the last check.
     private var traffic = Traffic()
+    /// Whether data waited in the socket at the last check.
+    private var hasUnsent = false
+    private var lastChunks: [GroupID: (snapshot: LogPosition, offset: UInt64)] = [:]
 
     init(to peer: NodeConfiguration, reactor: Reactor) {
         id = peer.id
@@ -109,8 +112,15 @@ final class PeerLink: TurnTaker {
     func send(_ message: Message, group: GroupID) {
         (lastUsed, hasSent) = (reactor.ticks, true)
         guard case .open(let channel) = state, channel.isWritable else { return }
+        if case .snapshotChunk(let chunk) = message.body, isOnItsWay(chunk, of: group) { return }
         guard pacer.hold(message, of: group) else { return encode(message, group: group) }
         reactor.core.pace(self)
+    }
+
+    /// Raft repeats a chunk after a few heartbeats. On a slow link the copies would fill it.
+    private func isOnItsWay(_ chunk: SnapshotChunk, of group: GroupID) -> Bool {
+        let place = (snapshot: chunk.mark.position, offset: chunk.offset)
+        return lastChunks.updateValue(place, forKey: group).map { $0 == place } == true && hasUnsent
     }
 
     func send(_ vitals: Vitals) {
@@ -142,7 +152,7 @@ final class PeerLink: TurnTaker {
         guard case .open = state else { return }
         // An older release knows no other reason to keep its groups from this node.
         let isLowOnSpace =
-            reactor.node.space.level != .ample
+            reactor.node.space.levelOfLog != .ample
             || version < .v5 && reactor.core.balance.standing > .fit
         let isNew = sentLowOnSpace != isLowOnSpace
         guard isNew || reactor.ticks - noticeSentAt >= ticks else { return }
@@ -208,6 +218,7 @@ final class PeerLink: TurnTaker {
         LinkStatistics.read(channel)?.assumeIsolated().whenSuccess { [self] statistics in
             let roundTrip = UInt64(statistics.info.tcpi_rtt)
             reactor.meter.counts.withLockedValue { $0.roundTrips[id] = roundTrip }
+            hasUnsent = statistics.hasUnsent
             var new = statistics.traffic(updating: &traffic)
             if Acknowledgements(statistics.info).areOverdue(for: timeout) {
                 new.failures = 1
@@ -324,7 +335,7 @@ final class PeerLink: TurnTaker {
 
     private func discardUnsent() {
         encoder.discardDeferred()
-        pacer = AppendPacer()
+        (pacer, lastChunks) = (AppendPacer(), [:])
         buffer.clear()
         urgent.clear()
         sentLowOnSpace = nil

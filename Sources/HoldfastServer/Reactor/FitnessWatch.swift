@@ -23,6 +23,7 @@ struct FitnessWatch {
             sample.threadMilliseconds = used.thread - before.thread
             sample.processMilliseconds = used.process - before.process
             (sample.writes, sample.diskTicks) = (reactor.node.disk.takeWrites(), diskTicks)
+            sample.isCopy = reactor.node.space.faults.isCopy
         }
         guard let new else { return }
         log(new, reactor.node)
@@ -36,10 +37,18 @@ struct FitnessWatch {
     }
 
     private func log(_ new: Judgement, _ node: NodeContext) {
+        if let cause = new.sendsClientsAway, judgement.sendsClientsAway == nil {
+            node.logger.warning(
+                "this node cannot serve well, and sends its clients away",
+                metadata: ["cause": "\(cause.text)"]
+            )
+        } else if new.sendsClientsAway == nil, judgement.sendsClientsAway != nil {
+            node.logger.notice("this node takes clients again")
+        }
         guard new.ailment != judgement.ailment || new.badLinks != judgement.badLinks else { return }
         if let ailment = new.ailment {
             node.logger.warning(
-                "this node is unfit to lead, and hands its groups over",
+                "this node is unfit to lead, and hands its groups to nodes that are fit",
                 metadata: ["cause": "\(ailment.text)"]
             )
         } else if !new.badLinks.isEmpty {

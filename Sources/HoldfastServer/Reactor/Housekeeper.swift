@@ -10,6 +10,8 @@ import NodeBasics
 import NodeCore
 import NodeStorage
 import RaftCore
+import Replica
+import Routing
 import Synchronization
 
 final class Housekeeper {
@@ -35,7 +37,7 @@ final class Housekeeper {
         node.disk.continueCleaning()
         if ticks % Limits.spaceCheckTicks == 0 { watchSpace() }
         if ticks % Limits.bootstrapReminderTicks == 1 { logPendingBootstrap() }
-        if ticks % Limits.snapshotSweepTicks == 0 { node.snapshots.sweep() }
+        if ticks % Limits.snapshotSweepTicks == 0 { sweepSnapshots() }
     }
 
     private func watchDisk() {
@@ -72,6 +74,13 @@ final class Housekeeper {
             watch.unusedBytes = allocator_unused_bytes()
         }
         node.memoryWatch.withLockedValue { $0 = watch }
+    }
+
+    private func sweepSnapshots() {
+        let (directory, reactors) = (reactor.core.directory, reactor.reactors)
+        node.snapshots.sweep { group in
+            reactors[directory[group].reactor].notify(group) { $0.snapshotLost() }
+        }
     }
 
     private func watchSpace() {

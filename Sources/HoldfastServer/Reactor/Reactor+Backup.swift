@@ -4,8 +4,10 @@
 // The request is treated as a read, so only a leader with a quorum answers, after applying all
 // acknowledged entries. The reply waits until a snapshot of those entries is durable.
 
+import Fitness
 import HoldfastWire
 import LogStore
+import NIOConcurrencyHelpers
 import NIOCore
 import NodeCore
 import NodeStorage
@@ -78,6 +80,7 @@ extension Reactor {
 
     /// Reads a chunk on the snapshot thread, and answers on this reactor.
     func read(_ request: BackupChunkRequest, for target: ReplyTarget) {
+        node.fitness.withLockedValue { $0.recordBulkTransfer() }
         node.snapshots.read(request) { result in
             self.loop.execute { self.core.send(Self.reply(for: result), to: target) }
         }

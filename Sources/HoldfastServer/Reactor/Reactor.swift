@@ -125,7 +125,7 @@ final class Reactor: @unchecked Sendable {
         }
         view.isPlaced = node.board.isPlaced
         for case let group? in core.groups { dropIfExcluded(group) }
-        core.tick(space: node.space.level)
+        core.tick(space: node.space.levelOfLog, isCopy: node.space.faults.isCopy)
         usePermissions()
         enforceMessageLimits()
         endTrials()

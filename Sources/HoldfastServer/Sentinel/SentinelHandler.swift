@@ -172,13 +172,13 @@ extension Reactor {
         return !peer.isOpen || peer.contact.silentTicks(at: ticks) > timing.patienceTicks
     }
 
-    /// Closes the standalone connections of an unfit node once, after their running requests. Most
-    /// clients ask a Sentinel only when they connect. Called each tick.
+    /// Closes the standalone connections once, after their running requests, if this node cannot
+    /// serve. Most clients ask a Sentinel only when they connect. Called each tick.
     func sendSentinelClientsAway() {
-        guard core.balance.judgement.ailment != nil else { return sentinels.hasSentAway = false }
-        guard core.balance.judgement.sendsClientsAway, !sentinels.hasSentAway,
-            let master = leaders.entries[0].leader,
-            master != node.id
+        guard core.balance.judgement.sendsClientsAway != nil else {
+            return sentinels.hasSentAway = false
+        }
+        guard !sentinels.hasSentAway, let master = leaders.entries[0].leader, master != node.id
         else { return }
         sentinels.hasSentAway = true
         for client in connections.values where client.state.origin.mayUseSentinels {

@@ -31,7 +31,7 @@ extension RecoveredNode {
             foundersChecksum: foundersChecksum,
             keys: keys,
             encryption: encryption,
-            disk: DiskThread(store: store, space: space, keys: keys),
+            disk: DiskThread(store: store, space: space, keys: keys, logger: logger),
             space: space,
             snapshots: SnapshotThread(
                 files: store.snapshots,

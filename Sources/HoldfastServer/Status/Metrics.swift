@@ -132,6 +132,13 @@ struct Metrics {
             }
             family.sample(["cause": "bad-link"], report.badLinks.isEmpty ? 0 : 1)
         }
+        output.family("holdfast_storage_fault", .gauge, "1 for each lasting error of the storage.")
+        { family in
+            for fault in StorageFault.allCases {
+                let isPresent = report.storageFaults.contains(fault)
+                family.sample(["fault": fault.rawValue], isPresent ? 1 : 0)
+            }
+        }
         output.gauge(
             "holdfast_clock_error_seconds",
             "How far the host's clock, or the time in a log, is from the clocks of most hosts.",
@@ -153,9 +160,9 @@ struct Metrics {
         output.family(
             "holdfast_disk_condition",
             .gauge,
-            "1 for the condition of the disk: ok, stalled, low or full."
+            "1 for the condition of the disk: ok, stalled, low, full or failing."
         ) { family in
-            for condition in [DiskCondition.ok, .stalled, .low, .full] {
+            for condition in [DiskCondition.ok, .stalled, .low, .full, .failing] {
                 family.sample(
                     ["condition": condition.rawValue],
                     report.disk == condition ? 1 : 0

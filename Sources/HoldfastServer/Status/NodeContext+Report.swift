@@ -48,6 +48,7 @@ extension NodeContext {
         report.denials = denials.report(at: now)
         let judgement = fitness.withLockedValue(\.judgement)
         (report.ailment, report.leadsLast) = (judgement.ailment, judgement.standing > .fit)
+        report.isOnProbation = judgement.ailment != nil && !judgement.hasSymptom
         report.badLinks = judgement.badLinks.compactMap { members.node($0)?.name }
         addResources(to: &report)
         addMeters(to: &report)
@@ -108,6 +109,8 @@ extension NodeContext {
         report.memoryWarnings = memoryWatch.withLockedValue(\.warnings)
         report.diskFreeBytes = space.free
         report.disk = counts.isDiskStalled ? .stalled : space.level.condition
+        report.storageFaults = space.faults.present
+        if report.disk == .ok, !space.faults.isCopy { report.disk = .failing }
     }
 
     private func addMeters(to report: inout NodeReport) {

@@ -53,8 +53,7 @@ struct Readiness {
     }
 
     private var unfitReason: String? {
-        let judgement = node.fitness.withLockedValue(\.judgement)
-        return judgement.sendsClientsAway ? judgement.ailment?.text : nil
+        node.fitness.withLockedValue(\.judgement.sendsClientsAway)?.text
     }
 
     /// Reads from all groups at once. Returns those that did not answer, in ascending order.

@@ -9,6 +9,7 @@
 //   for the disk.
 
 package import ClusterConfig
+import ClusterStatus
 import Glibc
 import LogStore
 package import Logging
@@ -38,6 +39,7 @@ package final class DiskSpace: Sendable {
     }
 
     package let directory: String
+    package let faults = StorageFaults()
     private let ballastPath: String
     /// In bytes: below `low` no new data is accepted, below `reserve` nothing is written, and
     /// `ballast` is the size of the ballast.
@@ -62,6 +64,9 @@ package final class DiskSpace: Sendable {
 
     /// The space that is left, as of the latest check.
     package var level: SpaceLevel { state.withLockedValue { $0.watch.level } }
+
+    /// A log that was deleted takes as little as a full disk.
+    package var levelOfLog: SpaceLevel { faults.hasLostLog ? .exhausted : level }
 
     /// Free bytes as of the latest check; `nil` if the disk does not report them.
     package var free: UInt64? { state.withLockedValue { $0.free } }
@@ -179,6 +184,11 @@ package final class DiskSpace: Sendable {
     }
 
     private func reportOnce(_ problem: Problem, _ text: Logger.Message, _ reason: String) {
+        if problem == .freeSpaceUnknown {
+            faults.record(.freeSpace)
+        } else {
+            faults.set(.ballast, true)
+        }
         let isNew = state.withLockedValue { $0.reported.insert(problem).inserted }
         guard isNew else { return }
         let (key, path) =

@@ -9,10 +9,11 @@
 // in short slices. A slice delays commits, so slices are spaced out while there are writes.
 //
 // While the disk is full, the batches wait and nothing is acknowledged: a write that fails for lack
-// of space would be fatal.
+// of space would be fatal. The same holds while a file of the log is not in its directory.
 
 package import ClusterStatus
 package import LogStore
+package import Logging
 import NIOConcurrencyHelpers
 import NIOPosix
 import NodeBasics
@@ -50,6 +51,7 @@ package final class DiskThread: @unchecked Sendable {
     private let store: LogStore
     private let space: DiskSpace
     private let keys: NodeKeys
+    private let logger: Logger
     private let pool: NIOThreadPool
     private let state = NIOLockedValueBox(State())
     /// The durations of the writes, each with its sync.
@@ -62,9 +64,11 @@ package final class DiskThread: @unchecked Sendable {
     /// Unused bytes in the log's file, and when they are counted again.
     private var reusable = 0
     private var nextReusableCount = Instant.zero
+    private var journal: JournalWatch
+    private var nextJournalCheck = Instant.zero
 
-    package init(store: LogStore, space: DiskSpace, keys: NodeKeys) {
-        self.store = store
+    package init(store: LogStore, space: DiskSpace, keys: NodeKeys, logger: Logger) {
+        (self.store, self.logger, journal) = (store, logger, JournalWatch(store))
         self.space = space
         self.keys = keys
         keys.record(journal: store.keysInUse)
@@ -120,7 +124,7 @@ package final class DiskThread: @unchecked Sendable {
     private func work() {
         while !state.withLockedValue({ $0.isClosed }) {
             do {
-                guard try hasFreeSpace() else {
+                guard hasItsFiles(), try hasFreeSpace() else {
                     return state.withLockedValue { $0.isRunning = false }
                 }
                 guard let next = nextWork() else { return }
@@ -172,6 +176,23 @@ package final class DiskThread: @unchecked Sendable {
         let now = MonotonicClock.now()
         return now >= lastStore.advanced(by: Limits.cleaningInterval)
             || now >= lastSlice.advanced(by: Limits.cleaningInterval) || store.isCleaningUrgent
+    }
+
+    private func hasItsFiles() -> Bool {
+        let now = MonotonicClock.now()
+        guard now >= nextJournalCheck else { return !space.faults.hasLostLog }
+        nextJournalCheck = now.advanced(by: Limits.journalCheckInterval)
+        let lost = journal.lostFile()
+        guard space.faults.set(.lostLog, lost != nil) else { return lost == nil }
+        if let lost {
+            logger.error(
+                "a file of the log was deleted or moved: this node acknowledges nothing more",
+                metadata: ["file": "\(lost)"]
+            )
+        } else {
+            logger.notice("the files of the log are back")
+        }
+        return lost == nil
     }
 
     /// Returns whether there is space to write. Checks the disk at most once per

@@ -16,6 +16,7 @@
 //     any, after the old state was freed                 the node exits; its own files are intact
 
 import Bytes
+import ClusterStatus
 import LogStore
 import Logging
 import NIOCore
@@ -174,6 +175,7 @@ struct SnapshotIntake {
     /// Requests the snapshot again after a pause, so that the leader does not resend it in a tight
     /// loop.
     private func retryLater(for chunk: ReceivedChunk, _ group: GroupID, _ reactor: any GroupOwner) {
+        if space.level == .ample { space.faults.record(.transfers) }
         reactor.loop.scheduleTask(in: .nanoseconds(Limits.snapshotRetryPause)) {
             reactor.notify(group) { $0.snapshotDamaged(chunk.mark.position) }
         }

@@ -1,6 +1,7 @@
 // Reads the chunks of the snapshots that this node sends to followers. Used only on the snapshot
 // thread.
 
+import ClusterStatus
 import LogStore
 import Logging
 import NodeBasics
@@ -9,6 +10,7 @@ import Replica
 
 struct SnapshotSender {
     private let files: SnapshotFiles
+    private let faults: StorageFaults
     private let logger: Logger
     /// Limits how many snapshots are sent at once.
     private var gate = StreamGate(
@@ -18,9 +20,8 @@ struct SnapshotSender {
     /// The open files of the snapshots that are being sent to each group's followers.
     private var streams: [GroupID: SnapshotStreams] = [:]
 
-    init(files: SnapshotFiles, logger: Logger) {
-        self.files = files
-        self.logger = logger
+    init(files: SnapshotFiles, faults: StorageFaults, logger: Logger) {
+        (self.files, self.faults, self.logger) = (files, faults, logger)
     }
 
     mutating func closeAll() { streams = [:] }
@@ -50,6 +51,7 @@ struct SnapshotSender {
         do {
             chunk = try streams[group, default: SnapshotStreams(files, of: group)].read(fetch)
         } catch {
+            faults.record(.unreadable)
             logger.error(
                 "cannot read a snapshot for a follower",
                 metadata: ["group": "\(group.rawValue)", "reason": "\(error)"]

@@ -11,6 +11,7 @@
 // loop. A snapshot must never be reported as stored or received before it is durable.
 
 package import Bytes
+import ClusterStatus
 import Glibc
 package import LogStore
 package import Logging
@@ -66,6 +67,7 @@ package final class SnapshotThread: @unchecked Sendable {
     private var sender: SnapshotSender
     private var backups = BackupReaders()
     private var intake: SnapshotIntake
+    private var upkeep: FileUpkeep
     /// Whether the next `sweep` must look for files to reseal and report the keys in use again.
     private var mayNeedResealing = true
     /// Files whose resealing has failed since the last `sweep`; skipped until the next one.
@@ -78,7 +80,8 @@ package final class SnapshotThread: @unchecked Sendable {
         self.space = space
         self.keys = keys
         self.logger = logger
-        sender = SnapshotSender(files: files, logger: logger)
+        sender = SnapshotSender(files: files, faults: space.faults, logger: logger)
+        upkeep = FileUpkeep(files: files, space: space, logger: logger)
         intake = SnapshotIntake(files: files, space: space, logger: logger)
         pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
@@ -130,6 +133,7 @@ package final class SnapshotThread: @unchecked Sendable {
                     )
                 )
             } catch {
+                self.space.faults.record(.unreadable)
                 self.logger.error(
                     "cannot read a snapshot for a backup",
                     metadata: ["group": "\(request.group.rawValue)", "reason": "\(error)"]
@@ -181,6 +185,7 @@ package final class SnapshotThread: @unchecked Sendable {
             // Neither may store a file of this group later. The next sweep resumes the resealing.
             if self.activeWrite?.job.group == group { self.activeWrite = nil }
             (self.resealing, self.mayNeedResealing) = (nil, true)
+            self.upkeep.forget(group)
             do throws(LogStoreError) {
                 try self.files.removeAll(of: group)
                 try StateMachine.storeAbsent(group, of: cluster, in: self.files)
@@ -316,6 +321,7 @@ package final class SnapshotThread: @unchecked Sendable {
         // The snapshot may have been written with a key that was replaced meanwhile.
         mayNeedResealing = true
         let job = current.job
+        upkeep.stored(job.capture.mark.position.index, of: job.group)
         logger.debug(
             "snapshot stored",
             metadata: [
@@ -336,6 +342,8 @@ package final class SnapshotThread: @unchecked Sendable {
     /// appear durable.
     private func abandonOrExit(_ job: WriteJob, _ error: LogStoreError) {
         if case .namesNotDurable = error { fatal(FatalReason(error)) }
+        // A lack of space is reported as such, and another attempt would fill the disk again.
+        if space.level == .ample { upkeep.failed(job.group) }
         abandon(job, "\(error)")
     }
 
@@ -351,9 +359,13 @@ package final class SnapshotThread: @unchecked Sendable {
     // MARK: Maintenance
 
     /// Ends stalled transfers, outgoing and incoming, and starts resealing if a snapshot needs it.
-    /// Called regularly.
-    package func sweep() {
+    /// Calls `replace` for each group that must store a snapshot. Called regularly.
+    package func sweep(replace: @escaping @Sendable (GroupID) -> Void) {
         perform {
+            for group in self.upkeep.check()
+            where self.space.level == .ample && !self.isWriting(group) {
+                replace(group)
+            }
             self.sender.closeStalledStreams(at: MonotonicClock.now())
             self.abandonStalledReceives(at: MonotonicClock.now())
             self.backups.closeStalled(at: MonotonicClock.now())
@@ -361,6 +373,11 @@ package final class SnapshotThread: @unchecked Sendable {
             self.failedFiles = []
             if self.mayNeedResealing, self.resealing == nil { self.resealNext() }
         }
+    }
+
+    private func isWriting(_ group: GroupID) -> Bool {
+        activeWrite?.job.group == group
+            || state.withLockedValue { $0.writes.contains { $0.group == group } }
     }
 
     /// Records on the disk that a group has reached a cluster level, so that older releases refuse
@@ -407,7 +424,7 @@ package final class SnapshotThread: @unchecked Sendable {
                     loggedFiles = []
                 }
             } catch {
-                logger.error("the snapshots cannot be read", metadata: ["reason": "\(error)"])
+                reportUnreadable(error)
             }
         }
         publishKeysInUse()
@@ -433,6 +450,7 @@ package final class SnapshotThread: @unchecked Sendable {
     /// Records a failure, and logs it once per file.
     private func resealFailed(_ failure: SnapshotFiles.Failure) {
         failedFiles.insert(failure.file)
+        space.faults.record(.resealing)
         guard loggedFiles.insert(failure.file).inserted else { return }
         logger.error(
             "cannot encrypt a snapshot with the new key; the node will try again",
@@ -451,8 +469,13 @@ package final class SnapshotThread: @unchecked Sendable {
             keys.record(snapshots: inUse)
         } catch {
             keys.record(snapshots: nil)
-            logger.error("the snapshots cannot be read", metadata: ["reason": "\(error)"])
+            reportUnreadable(error)
         }
+    }
+
+    private func reportUnreadable(_ error: LogStoreError) {
+        space.faults.record(.unreadable)
+        logger.error("the snapshots cannot be read", metadata: ["reason": "\(error)"])
     }
 
     // MARK: Receiving

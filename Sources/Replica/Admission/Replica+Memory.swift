@@ -47,9 +47,12 @@ extension Replica {
     /// Whether this follower must treat a message as lost, because its snapshots are far behind.
     /// The leader sends the entries again, and meanwhile commits with the other nodes.
     mutating func hasNoRoom(for message: Message) -> Bool {
-        guard let permissions = memoryLimit?.permissions,
-            case .appendRequest(let append) = message.body,
-            permissions.appends != .always || currentEntry?.room.hasWaited == true,
+        guard memoryLimit != nil || !storesSnapshots,
+            case .appendRequest(let append) = message.body
+        else { return false }
+        var permissions = memoryLimit?.permissions ?? GroupPermissions()
+        if !storesSnapshots, permissions.appends == .always { permissions.appends = .ifNeeded }
+        guard permissions.appends != .always || currentEntry?.room.hasWaited == true,
             // A joining node can take no snapshot before the entry that adds it.
             !raft.membership(at: raft.commit).members.isEmpty
         else { return false }

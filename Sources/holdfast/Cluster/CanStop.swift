@@ -53,12 +53,13 @@ struct CanStop: AsyncParsableCommand {
         let view = unchecked.ignoringNodes(withProblemsIn: status)
         let (name, ids) = targets(in: view, configured)
         let cutOff = status.endsOfBadLinks(without: ids.map(\.rawValue))
-        for other in status.nodes where other.ailment != nil && !ids.contains(NodeID(other.id)) {
+        let sick = status.nodes.filter { $0.ailment != nil && !$0.isOnProbation }
+        for other in sick where !ids.contains(NodeID(other.id)) {
             reportError("warning: requests may then wait for \(other.name): \(other.condition)")
         }
         let unfit = status.nodes.filter {
-            $0.isStopping || $0.repairing > 0 || ![.ok, .low].contains($0.disk)
-                || $0.ailment == .network || cutOff.contains($0.id)
+            $0.isStopping || !$0.isCopy || $0.ailment == .network && !$0.isOnProbation
+                || cutOff.contains($0.id)
         }
         let obstacles = StopCheck.obstacles(
             to: ids,

@@ -117,6 +117,9 @@ struct Checkup {
         if [.low, .full].contains(node.disk) {
             return ("Free some space (docs/operations/full-disk.md), and check", tool("status"))
         }
+        if !node.storageFaults.isEmpty {
+            return ("Follow docs/operations/storage-faults.md, and check", tool("status"))
+        }
         return ("Remove the cause (docs/operations/sick.md), and run there", Self.restart)
     }
 

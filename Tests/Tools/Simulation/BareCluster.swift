@@ -1,5 +1,5 @@
-// The time, the network and the disks of `BareNode`s. All times are milliseconds. `SickCluster` and
-// `FullCluster` add their faults and checks.
+// The time, the network and the disks of `BareNode`s. All times are milliseconds. `SickMachines`
+// and `FullCluster` add their faults and checks.
 
 import NodeCore
 import RaftCore

@@ -231,7 +231,7 @@ package struct RunResult: Sendable {
     package var nodes: Int
 }
 
-/// Runs a seed: first a `Cluster`, then a `Simulator`, and last a `SickCluster`, a `FullCluster` or
+/// Runs a seed: first a `Cluster`, then a `Simulator`, and last `SickMachines`, a `FullCluster` or
 /// a `ClockCluster`. Calls `trace` with one line for each event.
 package func simulate(
     _ options: Options,
@@ -243,7 +243,9 @@ package func simulate(
     var result = Simulator(options: options, trace: trace).run()
     result.counts.add(requests.counts)
     if result.failure == nil, options.seed.isMultiple(of: 4) {
-        result.failure = SickCluster(seed: options.seed).run()
+        result.failure =
+            options.seed.isMultiple(of: 8)
+            ? SickCluster(seed: options.seed).run() : TwiceSickCluster(seed: options.seed).run()
     }
     if result.failure == nil, options.seed % 4 == 2 {
         let full = FullCluster(seed: options.seed)
