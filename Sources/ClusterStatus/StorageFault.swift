@@ -17,7 +17,8 @@ package enum StorageFault: String, CaseIterable, Sendable {
 
     package var text: String {
         switch self {
-        case .lostLog: "its log was deleted or moved, so it stores nothing"
+        case .lostLog:
+            "its log was deleted or moved: do not stop it before it has written that again"
         case .lostFiles: "it cannot write deleted files of its data directory again"
         case .snapshots: "it cannot store snapshots"
         case .transfers: "it cannot store the snapshots that it needs from a leader"

@@ -9,6 +9,8 @@ enum Limits {
     static let spaceCheckInterval: UInt64 = 10_000_000
     /// Nanoseconds between checks that the log's files are in their directory.
     static let journalCheckInterval: UInt64 = 150_000_000
+    /// Nanoseconds from the loss of such a file until it is written again.
+    static let journalSavePause: UInt64 = 1_000_000_000
     /// Nanoseconds between counts of the unused bytes in the log file, while free space is ample.
     static let reusableCountInterval: UInt64 = 1_000_000_000
     /// Nanoseconds between slices of log cleaning during writes, unless the cleaner would fall

@@ -51,7 +51,6 @@ package final class DiskThread: @unchecked Sendable {
     private let store: LogStore
     private let space: DiskSpace
     private let keys: NodeKeys
-    private let logger: Logger
     private let pool: NIOThreadPool
     private let state = NIOLockedValueBox(State())
     /// The durations of the writes, each with its sync.
@@ -64,11 +63,10 @@ package final class DiskThread: @unchecked Sendable {
     /// Unused bytes in the log's file, and when they are counted again.
     private var reusable = 0
     private var nextReusableCount = Instant.zero
-    private var journal: JournalWatch
-    private var nextJournalCheck = Instant.zero
+    private var lostLog: LostLogWatch
 
     package init(store: LogStore, space: DiskSpace, keys: NodeKeys, logger: Logger) {
-        (self.store, self.logger, journal) = (store, logger, JournalWatch(store))
+        (self.store, lostLog) = (store, LostLogWatch(store, space.faults, logger))
         self.space = space
         self.keys = keys
         keys.record(journal: store.keysInUse)
@@ -124,7 +122,8 @@ package final class DiskThread: @unchecked Sendable {
     private func work() {
         while !state.withLockedValue({ $0.isClosed }) {
             do {
-                guard hasItsFiles(), try hasFreeSpace() else {
+                let hasLog = lostLog.check { state.withLockedValue { $0.workCount += 1 } }
+                guard hasLog, try hasFreeSpace() else {
                     return state.withLockedValue { $0.isRunning = false }
                 }
                 guard let next = nextWork() else { return }
@@ -176,23 +175,6 @@ package final class DiskThread: @unchecked Sendable {
         let now = MonotonicClock.now()
         return now >= lastStore.advanced(by: Limits.cleaningInterval)
             || now >= lastSlice.advanced(by: Limits.cleaningInterval) || store.isCleaningUrgent
-    }
-
-    private func hasItsFiles() -> Bool {
-        let now = MonotonicClock.now()
-        guard now >= nextJournalCheck else { return !space.faults.hasLostLog }
-        nextJournalCheck = now.advanced(by: Limits.journalCheckInterval)
-        let lost = journal.lostFile()
-        guard space.faults.set(.lostLog, lost != nil) else { return lost == nil }
-        if let lost {
-            logger.error(
-                "a file of the log was deleted or moved: this node acknowledges nothing more",
-                metadata: ["file": "\(lost)"]
-            )
-        } else {
-            logger.notice("the files of the log are back")
-        }
-        return lost == nil
     }
 
     /// Returns whether there is space to write. Checks the disk at most once per
@@ -250,7 +232,7 @@ package final class DiskThread: @unchecked Sendable {
         state.withLockedValue { $0.isClosing = true }
         try await pool.runIfActive {
             self.state.withLockedValue { $0.isClosed = true }
-            try self.store.close(checkpointing: self.space.level != .exhausted)
+            try self.store.close(checkpointing: self.space.levelOfLog != .exhausted)
         }
         try await pool.shutdownGracefully()
     }

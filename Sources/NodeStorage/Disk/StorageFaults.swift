@@ -9,6 +9,7 @@ import RaftCore
 package final class StorageFaults: Sendable {
     private struct State {
         var lasting: Set<StorageFault> = []
+        var hasSavedLog = false
         /// The latest failure of each kind, and whether another came shortly before it.
         var failures: [StorageFault: (at: Instant, isRepeated: Bool)] = [:]
     }
@@ -46,4 +47,10 @@ package final class StorageFaults: Sendable {
     package var present: [StorageFault] { present(at: MonotonicClock.now()) }
     package var isCopy: Bool { !present.contains(where: \.spoilsCopy) }
     var hasLostLog: Bool { state.withLockedValue { $0.lasting.contains(.lostLog) } }
+
+    /// Whether copies have taken the place of the lost log.
+    var hasSavedLog: Bool {
+        get { state.withLockedValue(\.hasSavedLog) }
+        set { state.withLockedValue { $0.hasSavedLog = newValue } }
+    }
 }

@@ -4,6 +4,7 @@
 import ClusterStatus
 import LogStore
 import Logging
+import NodeBasics
 import RaftCore
 
 struct FileUpkeep {
@@ -18,7 +19,7 @@ struct FileUpkeep {
 
     init(files: SnapshotFiles, space: DiskSpace, logger: Logger) {
         (self.files, faults, self.logger) = (files, space.faults, logger)
-        smallFiles = SmallFileWatch(directory: space.directory)
+        smallFiles = SmallFileWatch(directory: space.directory, snapshots: files)
         // The next check reports a failure.
         newest = (try? files.newest()) ?? [:]
         restoreSmallFiles()
@@ -36,12 +37,18 @@ struct FileUpkeep {
         wanting.remove(group)
     }
 
-    /// Returns the groups that must store a snapshot.
+    /// Returns the groups that must store a snapshot. Ends the process if only a new start can open
+    /// the saved log, and that start would find all that it needs.
     mutating func check() -> Set<GroupID> {
+        let hasSavedLog = faults.hasSavedLog
+        // The path may lead to another directory.
+        guard hasSavedLog || !faults.hasLostLog else { return [] }
         restoreSmallFiles()
         do {
             let found = try files.newest()
             for (group, index) in newest where found[group].map({ $0 < index }) ?? true {
+                // `restoreSmallFiles` takes care of an empty one.
+                guard index > .zero else { continue }
                 guard wanting.insert(group).inserted else { continue }
                 logger.error(
                     "a snapshot was deleted; the node stores a new one",
@@ -51,16 +58,19 @@ struct FileUpkeep {
             newest.merge(found, uniquingKeysWith: max)
         } catch {
             // The attempts to store them will log the reason.
-            wanting.formUnion(newest.keys)
+            wanting.formUnion(newest.filter { $1 > .zero }.keys)
+        }
+        if hasSavedLog, wanting.isEmpty, !faults.present.contains(.lostFiles) {
+            fatal(
+                .disk("the log was deleted, and is written again. Start the node: nothing is lost")
+            )
         }
         return wanting
     }
 
     private mutating func restoreSmallFiles() {
-        // Without the log, the directory must not look whole.
-        guard !faults.hasLostLog else { return }
         do {
-            for path in try smallFiles.restore() {
+            for path in try smallFiles.restore(empty: Array(newest.filter { $1 == .zero }.keys)) {
                 logger.warning(
                     "a file was deleted; the node has written it again",
                     metadata: ["file": "\(path)"]

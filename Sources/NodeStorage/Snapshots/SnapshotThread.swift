@@ -494,6 +494,8 @@ package final class SnapshotThread: @unchecked Sendable {
         // An own snapshot of the old state would keep it in memory.
         if isLarge, dropWrites(of: group) { reactor.snapshotAbandoned(of: group) }
         intake.finish(chunk, of: group, freesOldState: isLarge, for: reactor)
+        // Notes the new file. The next sweep asks for the snapshots that are missing.
+        _ = upkeep.check()
         // The sender may use other keys, or none.
         mayNeedResealing = true
         publishKeysInUse()

@@ -15,40 +15,61 @@ struct LostFilesTests {
         }
     }
 
-    @Test("it counts as a copy only while it can store snapshots and has its log")
+    @Test("it is no copy while it cannot store snapshots, and acknowledges nothing without its log")
     func copy() async throws {
         try await TestCluster.with(groupCount: 3) { cluster in
             let (files, data) = (FileManager.default, cluster.data("n1"))
             let canStop = ["can-stop", "n2", "--config", cluster.grownPath]
+            let backup = ["backup", cluster.directory + "/b.hfbk", "--config", cluster.grownPath]
             try cluster.write(0..<10)
-            for name in ["snapshots", "identity"] {
-                try files.removeItem(atPath: data + "/" + name)
-            }
-            try await wait(for: .snapshots, in: cluster)
+            try await cluster.wait { await cluster.groupsLed(by: "n1") == 1 }
+            try cluster.freeze("n1")
+            try files.removeItem(atPath: data + "/snapshots")
+            try Data().write(to: URL(filePath: data + "/snapshots"))
+            try cluster.signal("n1", SIGCONT)
+            try await wait(for: .lostFiles, in: cluster)
             #expect(try cluster.holdfast(canStop).code == 1)
             try await cluster.wait { await cluster.groupsLed(by: "n1") == 0 }
-
-            try files.createDirectory(
-                atPath: data + "/snapshots",
-                withIntermediateDirectories: false
-            )
+            #expect(try cluster.holdfast(backup).code == 0)
+            try files.removeItem(atPath: data + "/snapshots")
             try await wait(for: nil, in: cluster)
-            #expect(try cluster.snapshots(at: "n1").count >= 3)
-            try cluster.crash("n1")
-            try cluster.start("n1")
-            try await cluster.waitUntilReady()
-            try cluster.expect(0..<10, at: "n1")
 
-            try files.removeItem(atPath: data + "/log.db")
+            try files.moveItem(atPath: data, toPath: data + "-moved")
             try await wait(for: .lostLog, in: cluster)
             #expect(try cluster.holdfast(canStop).code == 1)
             try await cluster.wait { await cluster.groupsLed(by: "n1") == 0 }
             try await cluster.waitUntilWritable(at: "n1")
-            try cluster.write(10..<11)
-            let status = await ClusterStatus.fetch(cluster.configuration)
-            let group = status.group(of: "key-10")
-            let view = try #require(status.leader(of: group)?.groups[group])
-            #expect(view.matches.allSatisfy { $0.id != 1 || $0.match < view.commit })
+            for _ in 0..<20 { try cluster.write(10..<11) }
+            try await cluster.wait {
+                let status = await ClusterStatus.fetch(cluster.configuration)
+                guard let view = status.view(of: status.group(of: "key-10")) else { return false }
+                return view.matches.contains { $0.id == 1 && $0.match + 20 <= view.commit }
+            }
+            try files.moveItem(atPath: data + "-moved", toPath: data)
+            try await wait(for: nil, in: cluster)
+        }
+    }
+
+    @Test("nothing is lost if all files of all nodes are deleted")
+    func allFiles() async throws {
+        let settings = ["snapshot: {entries: 10, trailing: 0}"]
+        try await TestCluster.with(groupCount: 3, settings: settings) { cluster in
+            try cluster.write(0..<60)
+            for name in cluster.names {
+                try cluster.freeze(name)
+                for file in try FileManager.default.contentsOfDirectory(atPath: cluster.data(name))
+                {
+                    try FileManager.default.removeItem(atPath: cluster.data(name) + "/" + file)
+                }
+                try cluster.signal(name, SIGCONT)
+            }
+            for name in cluster.names {
+                try await cluster.wait { try cluster.ended(name) != nil }
+                #expect(try cluster.words(name).contains("nothing is lost"))
+            }
+            for name in cluster.names { try cluster.start(name) }
+            try await cluster.waitUntilReady()
+            try cluster.expect(0..<60, at: "n1")
         }
     }
 }
