@@ -126,8 +126,9 @@ final class FullNode: BareNode {
         after(start - cluster.now + duration / 2) { self.copiedBytes += self.full.rewrittenBytes }
         after(start - cluster.now + duration) { [self] in
             full.check(residentBytes, of: id)
-            copiedBytes -= full.rewrittenBytes
+            // The core reads the process now, before the copies count as the group's records.
             finish(work())
+            copiedBytes -= full.rewrittenBytes
         }
     }
 
