@@ -32,8 +32,10 @@ extension RaftNode {
         campaign(within: patience + electionHints.voteTicks)
     }
 
-    /// Leaves a winner the time to announce itself.
+    /// Leaves a winner the time to announce itself. Only a few rounds are quick: each restarts the
+    /// voters' timers, so a node that cannot win would keep the one that can from campaigning.
     mutating func repeatElectionSoon() {
+        guard term.rawValue - log.last.term.rawValue <= 3 else { return }
         campaign(within: retryTicks + random.below(retryTicks + 1))
     }
 
