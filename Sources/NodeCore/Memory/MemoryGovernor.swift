@@ -9,7 +9,8 @@
 //                                and a majority is less than a quarter beyond its own
 //     snapshots with pauses      while a quarter of that budget is free
 //     a follower's appends       until a quarter beyond it; if the majority needs them, until both
-//                                the budget and `room` are used up
+//                                the budget and `room` are used up, and then only small ones
+//     catching up                within the budget, or while `room` has another margin
 //     small writes               until a quarter beyond the budget, however little `room` there is
 //     a long command or read     if its copies fit the `room` that other long work leaves
 //     long work side by side     if the largest long work would still fit
@@ -155,12 +156,17 @@ package struct MemoryGovernor: Sendable {
         let logBytes = budget.room(backlog: use.backlog + use.wanted)
         let quarter = budget.bytes / 4
         result.groups.logBytes = logBytes
-        result.groups.followerBytes = max(0, logBytes + quarter)
+        // The leader must stop before this node refuses appends, which also stops small writes.
+        let untilRefusal = max(logBytes, roomForBacklog - inFlight)
+        result.groups.followerBytes = max(0, min(logBytes + quarter, untilRefusal))
+        // A follower that catches up gets entries much faster than clients write.
+        result.groups.catchesUp = logBytes >= 0 || roomForBacklog >= margin
         result.hurriesSnapshots = logBytes < quarter
         if logBytes < -quarter { result.groups.appends = .ifNeeded }
         if logBytes < 0, roomForBacklog < 0 { result.groups.appends = .never }
         result.groups.allowsSmallWrites =
             budget.room(backlog: use.backlog) - budget.bytes + wholeBudget / 4 * 5 >= -inFlight
+        result.groups.smallAppendBytes = result.groups.allowsSmallWrites ? mebibyte / 16 : 0
         let copiedBytes = room - promised
         result.groups.copiedBytes = copiedBytes
         result.groups.isFreeing = use.freeable > quarter

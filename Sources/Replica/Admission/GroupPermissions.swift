@@ -16,6 +16,11 @@ package struct GroupPermissions: Equatable, Sendable {
     package var followerBytes: Int?
     package var allowsSmallWrites = true
     package var appends = Appends.always
+    /// Whether a follower takes entries that the others have already committed.
+    package var catchesUp = true
+    /// The largest append that a needed follower takes in spite of `never`. Its leader holds the
+    /// large writes back meanwhile.
+    package var smallAppendBytes = 0
     /// How much a long command may copy.
     package var copiedBytes = Int.max
     /// Whether snapshots are about to raise that.

@@ -139,6 +139,20 @@ struct SlowedWritesTests {
         #expect(group.answers.words(save) == [isHostFull ? nil : .applied])
     }
 
+    @Test("a needed follower without memory still takes small writes")
+    mutating func smallAppends() {
+        let followers = group.followers(of: leader)
+        group.crash(followers[0])
+        group.setLogRoom(-2, at: followers[1])
+        group.turn(followers[1]) { replica, _ in
+            replica.memoryLimit?.permissions.appends = .never
+            replica.memoryLimit?.permissions.smallAppendBytes = 1_000
+        }
+        let login = group.submit([.write(login(1))], at: leader, client: 2)
+        group.tickAll(count: 8)
+        #expect(group.answers.words(login + save) == [.applied, nil])
+    }
+
     @Test(
         "while a needed follower has no memory, writes wait for their whole time limit",
         arguments: [5, 31]
