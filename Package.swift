@@ -20,7 +20,7 @@ let packages: [(repository: String, from: Version, products: String)] = [
 
 /// The import graph: each module with all that it may import, which `scripts/tidy.py` checks. A
 /// module imports only those above it. Names in lower case are programs, and `Name?` depends on the
-/// trait of that name. The first twelve have no clock, socket or disk.
+/// trait of that name. The first thirteen have no clock, socket or disk.
 let product = """
     Bytes: CChecksum
     RaftCore:
@@ -32,10 +32,11 @@ let product = """
     Replica: Bytes HoldfastWire Keyspace RaftCore StateMachine
     Routing: HoldfastWire RaftCore
 
-    Commands: Bytes HoldfastWire Keyspace StateMachine
+    Commands: Bytes HoldfastWire Keyspace StateMachine NIOCore
     Requests: Bytes Commands HoldfastWire Keyspace RaftCore Replica Routing StateMachine NIOCore
     NodeCore: Bytes Commands Fitness HoldfastWire Keyspace RaftCore Replica Requests Routing \
         StateMachine NIOConcurrencyHelpers NIOCore
+    ProxyCore: Bytes Commands HoldfastWire Keyspace Routing StateMachine NIOCore
     Randomness:
     Secrets: Bytes Commands HoldfastWire Randomness StateMachine Crypto CryptoExtras
     Scripting: CLua Commands HoldfastWire Keyspace Secrets StateMachine NIOCore
@@ -76,16 +77,18 @@ let product = """
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastLookup HoldfastTLS \
         HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing \
         StateMachine Transport Crypto NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
+    HoldfastProxy: ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire NodeBasics \
+        ProxyCore RaftCore Secrets Transport NIOCore NIOPosix
     holdfast: Bytes ClusterConfig ClusterStatus Commands Fitness HoldfastAdmin HoldfastClient \
-        HoldfastWire Keyspace LogStore NodeBasics RaftCore Routing Sealing Secrets StateMachine \
-        Transport ArgumentParser Logging UnixSignals
+        HoldfastProxy HoldfastWire Keyspace LogStore NodeBasics RaftCore Routing Sealing Secrets \
+        StateMachine Transport ArgumentParser Logging UnixSignals
     """
 
 /// What tests and scripts use, in Tests/Tools.
 let tools = """
     Checkers:
-    Simulation: Bytes Checkers Commands Fitness HoldfastWire Keyspace NodeCore PeerWire RaftCore \
-        Replica Requests Routing StateMachine NIOConcurrencyHelpers NIOCore
+    Simulation: Bytes Checkers Commands Fitness HoldfastWire Keyspace NodeCore PeerWire ProxyCore \
+        RaftCore Replica Requests Routing StateMachine NIOConcurrencyHelpers NIOCore
     simulate: Simulation ArgumentParser
     check-history: Checkers ArgumentParser
     chaos-client: HoldfastClient Logging
@@ -108,6 +111,7 @@ let tests = """
     CommandsTests: Commands Scripting TestConditions
     RequestsTests: Requests Simulation TestKit
     NodeCoreTests: NodeCore
+    ProxyCoreTests: ProxyCore Simulation
     SessionAPITests: HoldfastTesting SessionAPI TestKit
     SealingTests: Sealing TestKit
     LogStoreTests: LogStore TestKit
@@ -194,7 +198,8 @@ if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
 if Context.environment["HOLDFAST_PURE"] == "1" {
     keepOnly(
         "simulate check-history BytesTests FitnessTests KeyspaceTests NodeCoreTests PeerWireTests "
-            + "RaftCoreTests ReplicaTests RequestsTests RoutingTests StateMachineTests"
+            + "ProxyCoreTests RaftCoreTests ReplicaTests RequestsTests RoutingTests "
+            + "StateMachineTests"
     )
     package.traits = []
     package.dependencies = zip(package.dependencies, packages).compactMap { dependency, known in

@@ -91,4 +91,6 @@ extension ClusterLevel {
     package static var groupClocks: Self { sixth }
     /// A patch that lacks its base removes the outdated value.
     package static var strictPatches: Self { sixth }
+    /// A numbered write can come from a proxy, and can name the write that it must follow.
+    package static var orderedWrites: Self { sixth }
 }

@@ -51,6 +51,14 @@ package enum CommandTable {
                 local: .nonce
             ),
             CommandRow(
+                "HOLDFAST PULSE",
+                "Returns the members, and whether a proxy should use this node.",
+                .anyone,
+                .connection,
+                .report,
+                local: .pulse
+            ),
+            CommandRow(
                 "HOLDFAST FROM number",
                 "Names the node that forwards on this connection.",
                 .node,

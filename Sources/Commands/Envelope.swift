@@ -1,36 +1,60 @@
-// What a node puts before a write that it forwards, so that it may send the write again:
+// What a node or a proxy puts before a write, so that it may send the write again:
 //
-//     FORWARDED envelope command argument...
+//     FORWARDED envelope command argument...     from a node, to a cluster port
+//     ONCE envelope command argument...          from a proxy, to a standalone port
 //
 // The leader parses the command, and so it would draw another session id for each attempt. Instead
 // it derives all random values from the envelope's seed. The seed is never stored.
 
 import Bytes
 package import HoldfastWire
+import NIOCore
 package import StateMachine
 
-/// The identity of a forwarded write.
+/// The identity of a numbered write.
 package struct Envelope: Sendable {
     package var id: ForwardID
-    /// Whether the write has been sent before.
+    /// Whether an earlier attempt may have taken effect.
     package var isRepeat = false
     /// Empty for commands on keys, which need no random values.
-    fileprivate let seed: [UInt8]
+    fileprivate private(set) var seed: [UInt8]
 
     private static let seedBytes = 32
-    private static let keyword = Array("FORWARDED".utf8)
+    private static let (repeatFlag, extensionFlag): (UInt8, UInt8) = (1, 2)
+    /// A proxy's number stands for so many bits of steps: more than one for each slot.
+    private static let stepBits: UInt64 = 15
 
     package var hasSeed: Bool { !seed.isEmpty }
 
+    /// Creates the envelope of a proxy's request. Commands on sessions need `secrets`.
+    package init(_ id: ForwardID, seededBy secrets: (any SessionSecrets)?) {
+        (self.id, seed) = (id, secrets?.mintBytes(Self.seedBytes) ?? [])
+    }
+
     /// Returns `nil` if the action cannot be repeated under an id.
     package init?(for action: Action, _ id: ForwardID, _ secrets: any SessionSecrets) {
-        self.id = id
-        switch action {
-        case .script, .write(.call, _), .write(.transaction, _): seed = []
-        case .write(let command, _) where command.takesForwardID:
-            seed = secrets.mintBytes(Self.seedBytes)
-        default: return nil
-        }
+        guard let needsSeed = action.needsSeed else { return nil }
+        self.init(id, seededBy: needsSeed ? secrets : nil)
+    }
+
+    /// Returns the envelope of one of the writes that a proxy's request consists of. Every node
+    /// finds the same one.
+    package func step(_ step: Int, _ action: Action, at slot: UInt16, _ reader: RequestReader)
+        -> Envelope?
+    {
+        guard let needsSeed = action.needsSeed, hasSeed || !needsSeed, step >> Self.stepBits == 0
+        else { return nil }
+        var own = self
+        own.id.number = id.number << Self.stepBits | UInt64(step)
+        own.id.oldest = id.oldest << Self.stepBits
+        own.id.lane = id.lane &* UInt64(HashSlot.count) &+ UInt64(slot)
+        own.id.application = reader.application.id
+        own.seed = []
+        guard needsSeed else { return own }
+        // No purpose of `Derivation` is `o`. These secrets differ between applications.
+        let text = [UInt8(ascii: "o"), UInt8(step >> 8), UInt8(step & 255)] + seed
+        own.seed = Array(reader.secrets.longDigest(of: text).prefix(Self.seedBytes))
+        return own
     }
 
     /// Returns the action that the group executes at most once.
@@ -43,24 +67,55 @@ package struct Envelope: Sendable {
         }
     }
 
-    /// Removes the envelope from a request; `nil` if it has none.
+    // MARK: Requests
+
+    /// Removes a node's envelope from a request; `nil` if it has none.
     package init?(opening frame: inout RequestFrame) throws(ErrorReply) {
         guard frame.count > 2, frame.equals(0, "FORWARDED") else { return nil }
+        try self.init(removingFrom: &frame)
+    }
+
+    /// Does the same for a proxy's.
+    package init?(openingOnce frame: inout RequestFrame) throws(ErrorReply) {
+        guard frame.equals(0, "ONCE"), frame.count > 2 else { return nil }
+        try self.init(removingFrom: &frame)
+        guard !id.isExtended, id.number >> (63 - Self.stepBits) == 0 else { throw .syntax }
+    }
+
+    private init(removingFrom frame: inout RequestFrame) throws(ErrorReply) {
         var reader = ByteReader(frame.bytes(1))
-        guard let id = try? ForwardID(from: &reader), let isRepeat = try? reader.readFlag(),
+        guard var id = try? ForwardID(from: &reader), let flags = try? reader.readUInt8(),
+            flags <= Self.repeatFlag | Self.extensionFlag,
+            flags & Self.extensionFlag == 0 || (try? id.readExtension(from: &reader)) != nil,
             reader.remaining == 0 || reader.remaining == Self.seedBytes
         else { throw .syntax }
-        (self.id, self.isRepeat, seed) = (id, isRepeat, Array(reader.readRest()))
+        (self.id, isRepeat, seed) = (id, flags & Self.repeatFlag != 0, Array(reader.readRest()))
         frame = frame.dropFirst(2)
     }
 
-    /// The two arguments that precede the command.
-    package var arguments: [[UInt8]] {
-        var writer = ByteWriter(capacity: 64)
+    /// The two arguments that a node puts before the command.
+    package var arguments: [[UInt8]] { [Array("FORWARDED".utf8), bytes] }
+    /// Those of a proxy.
+    package var onceArguments: [[UInt8]] { [Array("ONCE".utf8), bytes] }
+
+    private var bytes: [UInt8] {
+        var writer = ByteWriter(capacity: 80)
         id.encode(into: &writer)
-        writer.write(isRepeat)
+        writer.write((isRepeat ? Self.repeatFlag : 0) | (id.isExtended ? Self.extensionFlag : 0))
+        if id.isExtended { id.encodeExtension(into: &writer) }
         writer.write(seed)
-        return [Self.keyword, writer.bytes]
+        return writer.bytes
+    }
+}
+
+extension Action {
+    /// `nil` if the action cannot be repeated under an id.
+    fileprivate var needsSeed: Bool? {
+        switch self {
+        case .script, .write(.call, _), .write(.transaction, _), .write(.script, _): false
+        case .write(let command, _) where command.takesForwardID: true
+        default: nil
+        }
     }
 }
 
@@ -73,5 +128,28 @@ extension RequestReader {
             secrets: envelope.hasSeed ? plainSecrets.derived(from: envelope.seed) : plainSecrets,
             readsRepeat: envelope.isRepeat
         )
+    }
+}
+
+/// The numbers of one sender's writes. A number is open as long as its write may be sent again.
+package final class ForwardNumbers {
+    package let sender: UInt64
+    package private(set) var oldest: UInt64 = 0
+    /// For each number from `oldest` on.
+    private var isOpen = CircularBuffer<Bool>()
+
+    package init(sender: UInt64) { self.sender = sender }
+
+    package func open() -> UInt64 {
+        isOpen.append(true)
+        return oldest + UInt64(isOpen.count - 1)
+    }
+
+    package func close(_ number: UInt64) {
+        isOpen[offset: Int(number - oldest)] = false
+        while isOpen.first == false {
+            isOpen.removeFirst()
+            oldest += 1
+        }
     }
 }

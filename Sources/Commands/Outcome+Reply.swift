@@ -92,6 +92,8 @@ extension Refusal {
         case .keysChanged:
             RESPValue(.notDone("OVERLOADED other clients keep changing the script's keys"))
         case .overtaken: RESPValue(.notDone("UNAVAILABLE a later write was executed first"))
+        case .early: RESPValue(.early)
+        case .tooManySenders: RESPValue(.unnumbered)
         case .forgotten: RESPValue(.unknown("the leader does not have the first attempt's reply"))
         case .noMemory: RESPValue(.notDone("OOM the memory is full (limits.max-memory)"))
         case .quotaReached: RESPValue(.quotaReached)

@@ -26,6 +26,10 @@ extension ErrorReply {
 
     /// For a forwarded write whose connection is closing. All releases repeat it after this error.
     package static let recalled = noLeader("on a closing connection")
+    /// For a numbered write that has arrived without its predecessor. Its node sends both again.
+    package static let early = notDone("UNAVAILABLE an earlier write has not been executed")
+    /// A proxy sends the write again, without a number.
+    package static let unnumbered = notDone("UNAVAILABLE the cluster cannot number this write")
     package static let removedNode = notDone(
         "UNAVAILABLE this node was removed from the cluster, connect to another one"
     )

@@ -344,3 +344,13 @@ package struct ReplyParser: Sendable {
         return !digits.isEmpty && digits.allSatisfy { (0x30...0x39).contains($0) }
     }
 }
+
+extension RESPValue {
+    /// Parses one whole reply; `nil` if it is beyond the parser's limits.
+    package init?(parsing bytes: some Sequence<UInt8>) {
+        var (parser, buffer) = (ReplyParser(), ByteBuffer(bytes: bytes))
+        parser.feed(&buffer)
+        guard let value = try? parser.next() else { return nil }
+        self = value
+    }
+}

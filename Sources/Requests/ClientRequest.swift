@@ -41,6 +41,8 @@ package final class ClientRequest {
     let tick: Int
     /// The identity under which another node has forwarded this write.
     var envelope: Envelope?
+    /// That under which a proxy has sent it.
+    var once: ProxyWrite?
 
     // Its place in the pipeline.
     var rule: RequestPipeline.Rule
@@ -54,6 +56,8 @@ package final class ClientRequest {
     /// The open step, if steps run one after the other.
     var step: RequestStep?
     var stepCount = 0
+    /// Whether the latest attempt of this write has named the write before it.
+    var hasPredecessor = false
     /// Whether another node has sent a part of the reply, or many commands may have copied theirs.
     var hasCopies = false
     /// The id of its client, while it waits as a lookup.
@@ -145,8 +149,10 @@ final class RequestStep {
     /// Whether an attempt to reach a leader has failed.
     var wasPostponed = false
     var confirmation = Confirmation.notNeeded
-    /// The identity under which this node forwards the write.
+    /// The identity under which this node forwards the write, or logs it for a proxy.
     var ticket: ForwardTicket?
+    /// Its number among the writes of a proxy's request.
+    var writeNumber = 0
     /// That of its latest attempt at another node.
     var lane: Forward.Lane?
 

@@ -175,14 +175,6 @@ extension RESPValue {
         default: false
         }
     }
-
-    /// Parses one whole reply; `nil` if it is beyond the parser's limits.
-    package init?(parsing bytes: some Sequence<UInt8>) {
-        var (parser, buffer) = (ReplyParser(), ByteBuffer(bytes: bytes))
-        parser.feed(&buffer)
-        guard let value = try? parser.next() else { return nil }
-        self = value
-    }
 }
 
 extension ScriptLimits {

@@ -101,16 +101,8 @@ package enum Limits {
     /// Maximum number of live sessions per subject: revoking them all is one log entry and must
     /// take only milliseconds.
     package static let sessionsPerSubject = 4_096
-    /// Maximum number of senders of forwarded writes that a group knows: twice the event loops of
-    /// 30 large nodes. Each restart adds new ones, which replace the idlest.
-    static let forwardSenders = 4_096
-    /// Maximum number of receipts for a sender. It has some hundred writes in flight; more receipts
-    /// pile up only while it retries an early one.
-    static let receiptsPerSender = 16_384
-    /// Maximum size of the large outcomes that a group keeps for repeats: the largest value's.
+    /// Maximum size of an outcome that a group keeps for repeats: the largest value's.
     static let receiptBytes = KeyspaceLimits.valueBytes + 64 * 1024
-    /// An outcome up to this size is always kept.
-    static let smallOutcomeBytes = 1_024
     /// How long an idle sender's receipts are kept at least: the maximum of `timing.parking`.
     static let receiptLifetime = Milliseconds.seconds(60)
     /// Maximum number of handles per touch: enough for one iteration of the event loop.
@@ -172,4 +164,38 @@ package enum Limits {
     /// its varints.
     package static let sectionBytesMax =
         snapshotSectionBytes + KeyspaceLimits.valueBytes + KeyspaceLimits.keyBytes + 64
+}
+
+/// The limits of one table of `Receipts`.
+struct ReceiptLimits {
+    let senders: Int
+    /// A new sender replaces the idlest one only after this time: its repeats would look new.
+    let idleTime: Milliseconds
+    /// Maximum receipts of a sender, and of all. A sender has some hundred writes in flight; more
+    /// receipts pile up only while it retries an early one.
+    let perSender: Int
+    let total: Int
+    /// An outcome up to this size is always kept, and larger ones up to `outcomeBytes` together.
+    let smallOutcomeBytes: Int
+    let outcomeBytes: Int
+
+    /// For twice the event loops of 30 large nodes. Each restart adds new senders.
+    static let nodes = ReceiptLimits(
+        senders: 4_096,
+        idleTime: .zero,
+        perSender: 16_384,
+        total: .max,
+        smallOutcomeBytes: 1_024,
+        outcomeBytes: Limits.receiptBytes
+    )
+
+    /// For the proxies of one application, which choose their own numbers.
+    static let proxies = ReceiptLimits(
+        senders: 1_024,
+        idleTime: Limits.receiptLifetime,
+        perSender: 32_768,
+        total: 32_768,
+        smallOutcomeBytes: 64,
+        outcomeBytes: 8 * 1024 * 1024
+    )
 }

@@ -1,45 +1,18 @@
 // Applies a forwarded write at most once, so that the node that forwards it may send it again.
 //
-// A sender is one event loop of one run of a node. It numbers its writes to each group, and sends
-// the lowest number that is still open with each. The group keeps a receipt for each write from
-// that number on, and refuses all below it.
+// A sender is one event loop of one run of a node, or one run of a proxy. It numbers its writes,
+// and sends the lowest number that is still open with each. The group keeps a receipt for each
+// write from that number on, and refuses all below it. Proxies are clients, so those of each
+// application have a table of their own.
 //
 // The numbers are replicated. The outcomes are only a cache: they are in no snapshot or digest, and
 // a replica that lacks one reports the outcome as unknown. Only a few large ones are kept.
 //
-// Safety does not depend on time: a sender is dropped only to make room for thousands of others.
+// Safety does not depend on time: a sender is dropped only to make room for a thousand others.
 
-package import Bytes
+import Bytes
 import HoldfastWire
 import Keyspace
-
-/// Identifies a forwarded write in all its attempts.
-package struct ForwardID: Equatable, Sendable {
-    package var sender: UInt64
-    package var number: UInt64
-    /// The lowest number that the sender may still send; at most `number`.
-    package var oldest: UInt64
-    /// Equal for the writes of one client to one slot, which must keep their order.
-    package var lane: UInt64
-
-    package init(sender: UInt64, number: UInt64, oldest: UInt64, lane: UInt64) {
-        (self.sender, self.number, self.oldest, self.lane) = (sender, number, oldest, lane)
-    }
-
-    package func encode(into writer: inout ByteWriter) {
-        writer.write(sender)
-        writer.writeVarint(number)
-        writer.writeVarint(number - oldest)
-        writer.writeVarint(lane)
-    }
-
-    package init(from reader: inout ByteReader) throws(DecodeError) {
-        (sender, number) = (try reader.readUInt64(), try reader.readVarint())
-        let distance = try reader.readVarint()
-        guard distance <= number, number < .max else { throw .invalid("number out of range") }
-        (oldest, lane) = (number - distance, try reader.readVarint())
-    }
-}
 
 /// The forwarded writes that a group has applied, and that may arrive again.
 struct Receipts: Sendable {
@@ -58,24 +31,34 @@ struct Receipts: Sendable {
         fileprivate var floor: UInt64 = 0
         /// Ascending, from `floor` on.
         fileprivate var receipts: [Receipt] = []
-        /// The sum of their `bytes`.
-        fileprivate var bytes = 0
     }
 
+    /// That of the proxies; `nil` for the table of the nodes.
+    let application: ApplicationID?
     /// Ascending by id.
     private(set) var senders: [Sender] = []
+    /// The number of all receipts, and the sum of their `bytes`.
+    private var total = (count: 0, bytes: 0)
 
-    /// Returns the position of a sender, and adds it if it is new.
-    fileprivate mutating func position(of id: UInt64, at time: MachineTime) -> Int {
+    init(of application: ApplicationID? = nil) { self.application = application }
+
+    private var limits: ReceiptLimits { application == nil ? .nodes : .proxies }
+
+    /// Returns the position of a sender, and adds it if it is new; `nil` if there is no room.
+    fileprivate mutating func position(of id: UInt64, at time: MachineTime) -> Int? {
         var (low, high) = (0, senders.count)
         while low < high {
             let middle = (low + high) / 2
             if senders[middle].id < id { low = middle + 1 } else { high = middle }
         }
         guard low == senders.count || senders[low].id != id else { return low }
-        if senders.count == Limits.forwardSenders,
+        if senders.count == limits.senders,
             let idlest = senders.indices.min(by: { senders[$0].usedAt < senders[$1].usedAt })
         {
+            guard time.duration(since: senders[idlest].usedAt) >= limits.idleTime else {
+                return nil
+            }
+            forget(below: .max, of: idlest)
             senders.remove(at: idlest)
             if idlest < low { low -= 1 }
         }
@@ -83,9 +66,21 @@ struct Receipts: Sendable {
         return low
     }
 
-    fileprivate subscript(position: Int) -> Sender {
-        _read { yield senders[position] }
-        _modify { yield &senders[position] }
+    /// Returns the outcome of a write that must not run; `nil` if it is new.
+    fileprivate mutating func check(_ id: ForwardID, from sender: Int, at time: MachineTime)
+        -> Outcome?
+    {
+        senders[sender].usedAt = time
+        forget(below: id.oldest, of: sender)
+        if senders[sender].receipts.count == limits.perSender { forgetHalf(of: sender) }
+        if total.count >= limits.total,
+            let fullest = senders.indices.max(by: {
+                senders[$0].receipts.count < senders[$1].receipts.count
+            })
+        {
+            forgetHalf(of: fullest)
+        }
+        return senders[sender].outcome(of: id)
     }
 
     fileprivate mutating func record(_ outcome: Outcome, of id: ForwardID, from sender: Int) {
@@ -99,13 +94,33 @@ struct Receipts: Sendable {
             case .notRefreshed(.revoked(let tombstone)): tombstone.payload.count
             default: 0
             }
-        if size <= Limits.smallOutcomeBytes {
+        if size <= limits.smallOutcomeBytes {
             receipt.outcome = outcome.detached
-        } else if senders.reduce(size, { $0 + $1.bytes }) <= Limits.receiptBytes {
+        } else if size <= Limits.receiptBytes, total.bytes + size <= limits.outcomeBytes {
             receipt.outcome = outcome.detached
             receipt.bytes = size
         }
-        senders[sender].add(receipt)
+        total = (total.count + 1, total.bytes + receipt.bytes)
+        let before = senders[sender].receipts.lastIndex { $0.number < receipt.number }
+        senders[sender].receipts.insert(receipt, at: before.map { $0 + 1 } ?? 0)
+    }
+
+    private mutating func forgetHalf(of sender: Int) {
+        let middle = senders[sender].receipts.count / 2
+        forget(below: senders[sender].receipts[middle].number, of: sender)
+    }
+
+    private mutating func forget(below number: UInt64, of sender: Int) {
+        guard number > senders[sender].floor else { return }
+        senders[sender].floor = number
+        var count = 0
+        for receipt in senders[sender].receipts {
+            guard receipt.number < number else { break }
+            count += 1
+            total.bytes -= receipt.bytes
+        }
+        total.count -= count
+        senders[sender].receipts.removeFirst(count)
     }
 
     /// Drops the receipts of idle senders, once in each period: outcomes contain users' data.
@@ -118,13 +133,14 @@ struct Receipts: Sendable {
             guard let last = senders[index].receipts.last,
                 time.duration(since: senders[index].usedAt) >= Limits.receiptLifetime
             else { continue }
-            (senders[index].floor, senders[index].receipts) = (last.number + 1, [])
-            senders[index].bytes = 0
+            forget(below: last.number + 1, of: index)
+            senders[index].receipts = []
         }
     }
 
     func digest(after word: UInt64) -> UInt64 {
-        senders.reduce(word) { word, sender in
+        let start = application.map { DigestFunction.mix(word, UInt64($0.number)) } ?? word
+        return senders.reduce(start) { word, sender in
             let words = [sender.id, sender.usedAt.millisecondsSince1970, sender.floor]
             return sender.receipts.reduce(words.reduce(word, DigestFunction.mix)) {
                 DigestFunction.mix(DigestFunction.mix($0, $1.number), $1.lane)
@@ -136,15 +152,16 @@ struct Receipts: Sendable {
     mutating func restore(from reader: inout ByteReader) throws(DecodeError) {
         var sender = Sender(id: try reader.readUInt64(), usedAt: try reader.readTime())
         sender.floor = try reader.readVarint()
-        guard senders.count < Limits.forwardSenders, senders.last.map({ $0.id < sender.id }) ?? true
+        guard senders.count < limits.senders, senders.last.map({ $0.id < sender.id }) ?? true
         else { throw .invalid("senders out of order") }
         var next = sender.floor
-        for _ in 0..<(try reader.readCount(limit: Limits.receiptsPerSender)) {
+        for _ in 0..<(try reader.readCount(limit: limits.perSender)) {
             let gap = try reader.readVarint()
             guard gap < .max - next else { throw .invalid("number out of range") }
             sender.receipts.append(Receipt(number: next + gap, lane: try reader.readVarint()))
             next += gap + 1
         }
+        total.count += sender.receipts.count
         senders.append(sender)
     }
 }
@@ -179,13 +196,7 @@ extension RESPValue {
 }
 
 extension Receipts.Sender {
-    /// Returns the outcome of a write that must not run; `nil` if it is new.
-    fileprivate mutating func check(_ id: ForwardID, at time: MachineTime) -> Outcome? {
-        usedAt = time
-        forget(below: id.oldest)
-        if receipts.count == Limits.receiptsPerSender {
-            forget(below: receipts[receipts.count / 2].number)
-        }
+    fileprivate func outcome(of id: ForwardID) -> Outcome? {
         guard id.number >= floor else { return .refused(.forgotten) }
         var isOvertaken = false
         for receipt in receipts.reversed() {
@@ -193,21 +204,9 @@ extension Receipts.Sender {
             guard receipt.number > id.number else { return receipt.outcome ?? .refused(.forgotten) }
             if receipt.lane == id.lane { isOvertaken = true }
         }
-        return isOvertaken ? .refused(.overtaken) : nil
-    }
-
-    fileprivate mutating func add(_ receipt: Receipts.Receipt) {
-        let before = receipts.lastIndex { $0.number < receipt.number }
-        bytes += receipt.bytes
-        receipts.insert(receipt, at: before.map { $0 + 1 } ?? 0)
-    }
-
-    private mutating func forget(below number: UInt64) {
-        guard number > floor else { return }
-        floor = number
-        let count = receipts.firstIndex { $0.number >= number } ?? receipts.count
-        if bytes > 0 { bytes -= receipts.prefix(count).reduce(0) { $0 + $1.bytes } }
-        receipts.removeFirst(count)
+        if isOvertaken { return .refused(.overtaken) }
+        guard let earlier = id.predecessor, earlier >= floor else { return nil }
+        return receipts.last { $0.number <= earlier }?.number == earlier ? nil : .refused(.early)
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -226,13 +225,25 @@ extension Receipts.Sender {
 
 extension StateMachine {
     mutating func apply(_ command: Command, as id: ForwardID) -> Outcome {
-        let sender = receipts.position(of: id.sender, at: time)
-        if let outcome = receipts[sender].check(id, at: time) { return outcome }
+        let table = receiptTable(of: id.application)
+        guard let sender = receipts[table].position(of: id.sender, at: time) else {
+            return .refused(.tooManySenders)
+        }
+        if let outcome = receipts[table].check(id, from: sender, at: time) { return outcome }
         let outcome = apply(command)
         // The script's next run has the same id.
         if case .refused(.keysChanged) = outcome { return outcome }
-        receipts.record(outcome, of: id, from: sender)
+        receipts[table].record(outcome, of: id, from: sender)
         return outcome
+    }
+
+    /// Returns the position of a table in `receipts`, and adds it if it is new.
+    mutating func receiptTable(of application: ApplicationID?) -> Int {
+        guard let application else { return 0 }
+        let next = receipts.firstIndex { $0.application?.index ?? -1 >= application.index }
+        if let next, receipts[next].application == application { return next }
+        receipts.insert(Receipts(of: application), at: next ?? receipts.count)
+        return next ?? receipts.count - 1
     }
 }
 
@@ -254,8 +265,9 @@ extension Command {
 }
 
 extension ByteReader {
-    mutating func readForwardedCommand() throws(DecodeError) -> Command {
-        let id = try ForwardID(from: &self)
+    mutating func readForwardedCommand(isExtended: Bool) throws(DecodeError) -> Command {
+        var id = try ForwardID(from: &self)
+        if isExtended { try id.readExtension(from: &self) }
         return .forwarded(try readWrappedCommand(except: .forwarded), id)
     }
 

@@ -47,7 +47,8 @@ package struct StateMachine: Sendable {
     /// The next record that the policy sweep checks; `nil` if no sweep is running.
     var sweep: RecordID?
     var events = EventLog()
-    var receipts = Receipts()
+    /// The table of the nodes, then those of the applications that have used a proxy, by number.
+    var receipts = [Receipts()]
 
     /// Creates an empty group. All replicas must use the same seed and level.
     package init(seed: HashSeed, level: ClusterLevel = .first) {
@@ -87,7 +88,7 @@ package struct StateMachine: Sendable {
     /// continues the sweeps of policies and of flushed keys.
     package mutating func beginEntry(at stamp: MachineTime, commandCount: Int, index: UInt64) {
         if stamp > time {
-            receipts.advance(from: time, to: stamp)
+            for table in receipts.indices { receipts[table].advance(from: time, to: stamp) }
             time = stamp
         }
         events.startNumbering(forEntryAt: index)
@@ -226,7 +227,7 @@ package struct StateMachine: Sendable {
             word = (signals.words + [applications.digest]).reduce(word, DigestFunction.mix)
         }
         word = keyspace.sessionKeys.digest(after: word)
-        return StateDigest(rawValue: receipts.digest(after: word))
+        return StateDigest(rawValue: receipts.reduce(word) { $1.digest(after: $0) })
     }
 
     package var gauges: Gauges {

@@ -206,7 +206,7 @@ struct ClusterOptions: ParsableArguments {
     /// not report it.
     func id() async -> String? { await discover().id?.text }
 
-    private func load() -> ClusterConfiguration {
+    func load() -> ClusterConfiguration {
         guard file.path != nil else {
             fail(
                 .usage(

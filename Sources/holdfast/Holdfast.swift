@@ -25,7 +25,8 @@ struct Holdfast: AsyncParsableCommand {
             """,
         version: Release.version,
         subcommands: [
-            Dev.self, Init.self, Doctor.self, Apply.self, Status.self, Top.self, Bench.self,
+            Dev.self, Init.self, ProxyCommand.self, Doctor.self, Apply.self, Status.self, Top.self,
+            Bench.self,
             CanStop.self, Ready.self,
             Leader.self, Nodes.self,
             Members.self, RebalanceCommand.self,

@@ -33,7 +33,7 @@ final class IdleHost: RequestHost {
     let agreedTime = HostTime(millisecondsSince1970: 0)
     let isTickNear = false
     let leaders = GroupDirectory(of: NodeID(1), groupCount: 2, reactorCount: 1)
-    let scriptSources: any ScriptSources = NoScripts()
+    let scriptSources: any ScriptSources = KnownScripts()
 
     init() { view.isTogether = false }
 

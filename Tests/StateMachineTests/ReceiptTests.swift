@@ -19,14 +19,17 @@ struct ReceiptTests {
         _ number: Int,
         oldest: Int = 0,
         lane: UInt64? = nil,
-        from sender: Int = 7
+        from sender: Int = 7,
+        after predecessor: UInt64? = nil,
+        of application: Int? = nil
     ) -> Outcome {
-        let id = ForwardID(
+        var id = ForwardID(
             sender: UInt64(sender),
             number: UInt64(number),
             oldest: UInt64(oldest),
             lane: lane ?? UInt64(number)
         )
+        (id.predecessor, id.application) = (predecessor, application.flatMap(ApplicationID.init))
         return machine.apply(.forwarded(increment, id))
     }
 
@@ -37,7 +40,7 @@ struct ReceiptTests {
         #expect([2, 0, 2, 1, 0, 1].map { send($0) } == [1, 2, 1, 3, 2, 3].map(count))
         #expect(send(0, from: 8) == count(4) && send(4, oldest: 2) == count(5))
         #expect([1, 2, 3].map { send($0) } == [.refused(.forgotten), count(1), count(6)])
-        #expect(machine.receipts.senders.count == 2)
+        #expect(machine.receipts[0].senders.count == 2)
     }
 
     @Test("a kept outcome is no small slice of a large record")
@@ -79,6 +82,31 @@ struct ReceiptTests {
         #expect(send(0, lane: 5) == .refused(.overtaken) && send(3, lane: 5) == count(3))
     }
 
+    @Test("a write runs only after its predecessor has run, or has been given up")
+    mutating func predecessors() {
+        #expect(send(2, after: 1) == .refused(.early) && send(1) == count(1))
+        #expect(send(2, after: 1) == count(2) && send(4, after: 3) == .refused(.early))
+        #expect(send(4, oldest: 4, after: 3) == count(3) && send(3) == .refused(.forgotten))
+    }
+
+    @Test("the proxies of an application cannot displace others, nor one that has just written")
+    mutating func proxies() throws {
+        _ = machine.apply(.raiseLevel(.sixth))
+        #expect([nil, 5, 0, 5].map { send(0, of: $0) } == [1, 2, 3, 2].map(count))
+        let limits = ReceiptLimits.proxies
+        for sender in 101..<100 + limits.senders { _ = send(0, from: sender, of: 5) }
+        #expect(send(0, from: 1, of: 5) == .refused(.tooManySenders))
+        for number in 1...limits.total { _ = send(number, from: 101, of: 5) }
+        #expect(send(1, from: 101, of: 5) == .refused(.forgotten))
+        #expect([nil, 5, 0].map { send(0, of: $0) } == [1, 2, 3].map(count))
+        let original = machine
+        machine = try StateMachine(snapshot: machine.encodedSnapshot())
+        #expect(machine.encodedSnapshot() == original.encodedSnapshot())
+        #expect(send(0, of: 0) == .refused(.forgotten))
+        machine.at(86_400_000)
+        #expect(send(0, from: 1, of: 5) == count(limits.senders + limits.total + 3))
+    }
+
     @Test("a snapshot has the numbers but not the replies, and both replicas stay equal")
     mutating func snapshot() throws {
         for number in [300, 5, 70_000] { _ = send(number, oldest: 3) }
@@ -96,17 +124,17 @@ struct ReceiptTests {
 
     @Test("neither time nor the limits let a repeat run")
     mutating func limits() throws {
-        for number in 0...Limits.receiptsPerSender { _ = send(number) }
-        let last = Limits.receiptsPerSender
+        for number in 0...ReceiptLimits.nodes.perSender { _ = send(number) }
+        let last = ReceiptLimits.nodes.perSender
         #expect(send(0) == .refused(.forgotten) && send(last) == count(last + 1))
         machine.at(400 * 86_400_000)
         #expect(send(last) == .refused(.forgotten) && machine.encodedSnapshot().count < 1_000)
-        for sender in 100..<100 + Limits.forwardSenders + 10 {
+        for sender in 100..<100 + ReceiptLimits.nodes.senders + 10 {
             machine.at(401 * 86_400_000 + UInt64(sender))
             _ = (send(0, from: sender), send(last))
         }
         machine = try StateMachine(snapshot: machine.encodedSnapshot())
-        #expect(machine.receipts.senders.count == Limits.forwardSenders)
+        #expect(machine.receipts[0].senders.count == ReceiptLimits.nodes.senders)
         #expect(send(last) == .refused(.forgotten) && send(0, from: 200) == .refused(.forgotten))
     }
 
@@ -121,6 +149,10 @@ struct ReceiptTests {
         }
         let good = Command.forwarded(increment, id)
         #expect(decoded(good) == good && good.level == .third && good.addsState)
+        var extended = id
+        (extended.predecessor, extended.application) = (299, ApplicationID(127))
+        let later = Command.forwarded(increment, extended)
+        #expect(decoded(later) == later && later.level == .sixth)
         for inner in [good, .time, .touch([]), .raiseLevel(.third)] {
             #expect(decoded(.forwarded(inner, id)) == nil)
         }

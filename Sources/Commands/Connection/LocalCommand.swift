@@ -29,6 +29,8 @@ package enum LocalCommand: Sendable {
     /// `HOLDFAST NONCE`: returns the nonce that nodes and the CLI use to prove that they hold the
     /// cluster's keys.
     case nonce
+    /// `HOLDFAST PULSE`.
+    case pulse
     /// `HOLDFAST FROM`, with the id of a node.
     case forwardingNode(UInt64)
     case users(UsersQuery)

@@ -15,6 +15,7 @@ private enum PinnedKind: UInt8 {
     case call = 1
     case transaction = 2
     case program = 3
+    case refusal = 4
 }
 
 extension CommandTable {
@@ -75,6 +76,18 @@ extension KeyedOperation {
     }
 }
 
+extension LoggedRefusal {
+    /// Returns the write for the group of a program. Its reply is wrapped, as that of a script is.
+    func step(for program: Program) -> KeyedOperation {
+        let slot = program.slot ?? 0
+        let name = ["HOLDFAST", "RUN", "\(slot)"].map { Array($0.utf8) }
+        let frame = RequestFrame(arguments: name + [[PinnedKind.refusal.rawValue, rawValue]])
+        var step = KeyedOperation(slot: slot, action: action, frame: frame)
+        step.reach = .anyNode
+        return step
+    }
+}
+
 extension RequestReader {
     func runPinned(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let slot = try slot(frame, 2)
@@ -98,6 +111,9 @@ extension RequestReader {
             guard var program = try? Program(from: &reader, secrets) else { throw .syntax }
             try program.transaction.limitValues(to: limit)
             action = .script(program, nil)
+        case .refusal:
+            guard let refusal = try? reader.readEnum(LoggedRefusal.self) else { throw .syntax }
+            action = refusal.action
         case nil: throw .syntax
         }
         guard reader.remaining == 0 else { throw .syntax }

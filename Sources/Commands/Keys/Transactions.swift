@@ -175,10 +175,17 @@ package struct ClientTransaction: Sendable {
     /// Returns what EXEC runs; `nil` if a watched key may have changed.
     package func programToRun() throws(ErrorReply) -> Program? {
         guard isOpen else { throw ErrorReply("ERR EXEC without MULTI") }
-        guard !hasFailed else {
-            throw ErrorReply("EXECABORT Transaction discarded because of previous errors.")
-        }
+        guard !hasFailed else { throw .failedTransaction }
         return hasLostWatch ? nil : program
+    }
+
+    /// Returns the plan for a proxy's repeat of EXEC; `nil` if no key is watched.
+    package func planForLostWatch() -> (any Plan)? {
+        guard hasLostWatch || !watched.isEmpty else { return nil }
+        return MappedStep(LoggedRefusal.lostWatch.step(for: program)) { wrapped in
+            guard case .array(let one) = wrapped, let own = one.first else { return wrapped }
+            return reply(with: own)
+        }
     }
 
     /// Returns the reply to EXEC from that of the program.
@@ -206,4 +213,10 @@ extension Call {
 extension RESPValue {
     /// Restores the null array that a forwarded reply has lost.
     package var withNullArray: RESPValue { self == .null ? .nullArray : self }
+}
+
+extension ErrorReply {
+    package static let failedTransaction = ErrorReply(
+        "EXECABORT Transaction discarded because of previous errors."
+    )
 }

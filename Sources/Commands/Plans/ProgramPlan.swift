@@ -22,13 +22,17 @@ package final class ProgramPlan: Plan {
     private let secrets: any SessionSecrets
     /// The positions of the scripts whose sources are being fetched.
     private var missing: [Int] = []
+    /// Whether an earlier attempt of the request may have run.
+    private let isRepeat: Bool
 
     package init(
         _ program: Program,
         of transaction: ClientTransaction?,
         _ sources: any ScriptSources,
-        _ secrets: any SessionSecrets
+        _ secrets: any SessionSecrets,
+        isRepeat: Bool = false
     ) {
+        self.isRepeat = isRepeat
         self.program = program
         self.transaction = transaction
         self.sources = sources
@@ -56,10 +60,16 @@ package final class ProgramPlan: Plan {
         for (index, text) in zip(missing, texts) {
             guard case .bulk(let source) = text,
                 secrets.sum(ofScript: Array(source)) == program.scripts[index].script.sum
-            else { return .reply(forClient(RESPValue(.noScript))) }
+            else { return refuseUnknownScript() }
             program.scripts[index].script.source = Array(source)
         }
         return start()
+    }
+
+    private func refuseUnknownScript() -> PlanMove {
+        guard isRepeat else { return .reply(forClient(RESPValue(.noScript))) }
+        missing = []
+        return .run(LoggedRefusal.noScript.step(for: program))
     }
 
     private func finish(with reply: RESPValue) -> PlanMove {
@@ -82,11 +92,13 @@ extension ScriptCommand {
         in scope: KeyScope,
         owner: @autoclosure () -> ApplicationID?,
         _ sources: any ScriptSources,
-        _ secrets: any SessionSecrets
+        _ secrets: any SessionSecrets,
+        isRepeat: Bool = false
     ) throws(ErrorReply) -> any Plan {
         switch self {
         case .run(let script):
-            return ProgramPlan(try Program(script, in: scope), of: nil, sources, secrets)
+            let program = try Program(script, in: scope)
+            return ProgramPlan(program, of: nil, sources, secrets, isRepeat: isRepeat)
         case .load(let script):
             try sources.check(script)
             return MappedStep(script.load(for: owner()))

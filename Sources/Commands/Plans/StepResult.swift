@@ -14,6 +14,8 @@ package enum StepResult: Equatable, Sendable {
         case noLeader
         /// The write was still waiting at its leader when its connection was recalled.
         case recalled
+        /// The write has reached the log without its predecessor.
+        case early
         /// The node that was asked, or the node that asked, is no member anymore.
         case removed
         /// Any other cause for which another node might do better.
@@ -51,7 +53,8 @@ package enum StepResult: Equatable, Sendable {
             switch refusal {
             case .unconfirmed: .needsConfirmation
             case .forgotten: .failed(.unknown, error)
-            case .overtaken: .failed(.unavailable, error)
+            case .early: .failed(.early, error)
+            case .overtaken, .tooManySenders: .failed(.unavailable, error)
             case .keysChanged: .failed(.refused, error)
             default: .value(reply)
             }
@@ -71,6 +74,7 @@ package enum StepResult: Equatable, Sendable {
         return switch error.code {
         case _ where error == .unconfirmed: .needsConfirmation
         case _ where error == .recalled: .failed(.recalled, error)
+        case _ where error == .early: .failed(.early, error)
         case _ where error == .removedNode: .failed(.removed, error)
         case "MOVED": .failed(.moved, error)
         case "UNAVAILABLE" where error.isNotLeader: .failed(.noLeader, error)

@@ -1,7 +1,9 @@
 // Answers the commands that involve no Raft group, such as PING, INFO, CLIENT and CLUSTER.
 
+import Bytes
 import ClusterConfig
 import Commands
+import Fitness
 import HoldfastWire
 import Keyspace
 import NIOConcurrencyHelpers
@@ -59,6 +61,7 @@ struct NodeCommands {
             return .array([.text("\(now / 1_000_000)"), .text("\(now % 1_000_000)")])
         case .cluster(let query): return reply(to: query)
         case .nonce: return .bulk(connection.login.newNonce()[...])
+        case .pulse: return pulse.reply
         case .forwardingNode(let id):
             connection.login.forwardingNode = NodeID(id)
             Authentication(connection).membersChanged()
@@ -97,6 +100,25 @@ struct NodeCommands {
             preconditionFailure("`ClientState` starts these")
         }
         return nil
+    }
+
+    private var pulse: Pulse {
+        let (node, groups) = (reactor.node, reactor.node.board.snapshot())
+        var pulse = Pulse(cluster: node.configuration.cluster.text, node: node.id.rawValue)
+        pulse.level = groups.map(\.level).min() ?? .first
+        pulse.isReady =
+            node.notMemberReason == nil && !node.board.isStopping
+            && reactor.view.access.stage == .member
+            && node.fitness.withLockedValue(\.judgement.sendsClientsAway) == nil
+        pulse.isTogether = reactor.view.isTogether == true
+        if let leader = groups[0].leader {
+            (pulse.leader, pulse.term) = (leader.rawValue, groups[0].term.rawValue)
+        }
+        pulse.members = node.members.members.map {
+            let host = node.members.advertised($0, to: connection.channel.localAddress).host
+            return Pulse.Member(id: $0.number, host: host, port: $0.standalonePort)
+        }
+        return pulse
     }
 
     private func reply(to hello: HelloRequest) -> RESPValue {

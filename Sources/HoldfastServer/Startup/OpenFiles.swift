@@ -6,26 +6,14 @@
 // their clients simply reconnect.
 
 import ClusterConfig
-import Glibc
 import Logging
+import NodeBasics
 
 struct OpenFiles {
     /// The limit of this process, raised at the first use.
-    static let process = OpenFiles(limit: raiseLimit())
+    static let process = OpenFiles(limit: raiseFileLimit())
 
     let limit: Int
-
-    /// Raises the limit as far as this process may, and returns it.
-    static func raiseLimit() -> Int {
-        var limit = rlimit()
-        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else {
-            return .max
-        }
-        let before = limit.rlim_cur
-        limit.rlim_cur = limit.rlim_max
-        let isRaised = setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0
-        return Int(clamping: isRaised ? limit.rlim_max : before)
-    }
 
     /// Returns how many RESP clients fit beside this many HTTP connections.
     func clientsMax(besideHTTP connections: Int) -> Int {

@@ -40,11 +40,10 @@ struct LogRewrite {
                 continue
             }
             var new = old.commands
-            for offset in (number == 0 ? skip.offset : 0)..<new.count
-            where (number, offset) == (0, skip.offset)
-                || Self.depends(new[offset], on: skipped, at: skip.entry.index)
-            {
-                new[offset] = .time
+            for offset in (number == 0 ? skip.offset : 0)..<new.count {
+                new[offset] =
+                    (number, offset) == (0, skip.offset)
+                    ? .time : Self.rewriting(new[offset], without: skipped, at: skip.entry.index)
             }
             guard new != old.commands || old.error != nil else { continue }
             entries[number].content = .command(EntryPayload.encode(time: old.time, new)[...])
@@ -55,12 +54,17 @@ struct LogRewrite {
         if case .command(let bytes) = entry.content { EntryPayload.decode(bytes) } else { nil }
     }
 
-    private static func depends(_ later: Command, on skipped: Command, at index: LogIndex) -> Bool {
+    private static func rewriting(_ later: Command, without skipped: Command, at index: LogIndex)
+        -> Command
+    {
         switch (later, skipped) {
-        case (.attest(let attestation), _): attestation.index >= index.rawValue
-        case (.forwarded(_, let id), .forwarded(_, let skippedID)):
-            (id.sender, id.number) == (skippedID.sender, skippedID.number)
-        default: false
+        case (.attest(let attestation), _) where attestation.index >= index.rawValue: return .time
+        case (.forwarded(let command, var id), .forwarded(_, let gone))
+        where id.sender == gone.sender && id.application == gone.application:
+            // The skipped write leaves no receipt, for which its successor would wait.
+            if id.predecessor == gone.number { id.predecessor = nil }
+            return id.number == gone.number ? .time : .forwarded(command, id)
+        default: return later
         }
     }
 

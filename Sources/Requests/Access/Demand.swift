@@ -73,7 +73,8 @@ extension LocalCommand {
         case .users: .users
         case .report: .report
         case .reply, .select, .client, .quit, .reset, .info, .command, .configGet, .time, .cluster,
-            .members, .upgradeStatus, .backup, .nonce, .forwardingNode, .salt, .slowLog, .latencies:
+            .members, .upgradeStatus, .backup, .nonce, .pulse, .forwardingNode, .salt, .slowLog,
+            .latencies:
             .node
         }
     }

@@ -39,7 +39,7 @@ extension ClientState {
             of: command,
             in: scope,
             reader,
-            slackMax: node.expireSlack
+            slackMax: request.once?.isRepeat == true ? 0 : node.expireSlack
         ) {
             // As a read, so that the page views of a shared connection do not wait for each other.
             request.plan = plan
@@ -72,7 +72,8 @@ extension ClientState {
             case .multiGroup(.applications(let change)):
                 return .plan(plan(of: change, request.frame))
             case .multiGroup(let operation): return .plan(try plan(of: operation, request.frame))
-            case .local(let command): return try start(command)
+            case .local(let command):
+                return try start(command, isRepeat: request.once?.isRepeat == true)
             }
         } catch {
             return .reply(RESPValue(error))
@@ -89,16 +90,17 @@ extension ClientState {
         }
     }
 
-    private func start(_ command: LocalCommand) throws(ErrorReply) -> Start {
+    private func start(_ command: LocalCommand, isRepeat: Bool) throws(ErrorReply) -> Start {
         switch command {
-        case .transaction(let command): return try start(command)
+        case .transaction(let command): return try start(command, isRepeat: isRepeat)
         case .script(let command):
             return .plan(
                 try command.plan(
                     in: scope,
                     owner: host.level(of: GroupID(0)).has(.wholeShares) ? application : nil,
                     host.scriptSources,
-                    node.reader.secrets
+                    node.reader.secrets,
+                    isRepeat: isRepeat
                 )
             )
         case .select(let number):
@@ -123,7 +125,7 @@ extension ClientState {
         }
     }
 
-    private func start(_ command: TransactionCommand) throws(ErrorReply) -> Start {
+    private func start(_ command: TransactionCommand, isRepeat: Bool) throws(ErrorReply) -> Start {
         switch command {
         case .multi: try transaction.begin()
         case .discard:
@@ -136,8 +138,11 @@ extension ClientState {
         case .exec:
             let ended = transaction
             if ended.isOpen { transaction = ClientTransaction() }
-            guard let program = try ended.programToRun() else { return .reply(.nullArray) }
-            return .plan(ProgramPlan(program, of: ended, host.scriptSources, node.reader.secrets))
+            let program = try ended.programToRun()
+            if isRepeat, let plan = ended.planForLostWatch() { return .plan(plan) }
+            guard let program else { return .reply(.nullArray) }
+            let (sources, secrets) = (host.scriptSources, node.reader.secrets)
+            return .plan(ProgramPlan(program, of: ended, sources, secrets, isRepeat: isRepeat))
         }
         return .reply(.ok)
     }

@@ -71,6 +71,8 @@ package final class ClientState {
     private var nodeName: String?
     /// Whether a request was refused because the client had not logged in.
     package internal(set) var hasMissedLogin = false
+    /// Whether a `ProxyWrite` has got UNAVAILABLE.
+    var hasReturnedWrite = false
 
     package init(
         _ principal: Principal,
@@ -115,7 +117,7 @@ package final class ClientState {
     package func reset() {
         logIn(as: nil)
         version = .two
-        name = []
+        (name, nodeName) = ([], nil)
         (application, selectedDatabase) = (.default, 0)
         transaction = ClientTransaction()
     }
@@ -164,11 +166,14 @@ package final class ClientState {
         localReply: (LocalCommand, ClientRequest) -> RESPValue
     ) -> Admission {
         var frame = frame
+        var once: ProxyWrite?
         do throws(ErrorReply) {
+            if principal.port == .standalone { once = try ProxyWrite(opening: &frame) }
             let envelope =
                 principal.port == .cluster && isFromNode ? try Envelope(opening: &frame) : nil
             let reader = envelope.map { self.reader.reader(for: $0) } ?? self.reader
             let command = try reader.command(frame)
+            once?.isCommand = true
             guard principal.port != .standalone || !command.access.requiresClusterPort else {
                 throw ErrorReply("ERR this command is for operators; send it to the cluster port")
             }
@@ -178,10 +183,11 @@ package final class ClientState {
                     node.access.stage == .starting
                     ? .usersUnknown : .notDone("UNAVAILABLE a new cluster needs all its nodes once")
                 noteRefusal(of: try? reader.read(frame, of: command), reason)
-                return refuse(reason, closes: origin.mayUseSentinels)
+                return refuse(finish(once, with: reason), closes: origin.mayUseSentinels)
             }
+            if let once { try accept(once, frame, of: command) }
             let scope = scope(of: command)
-            if mayLookUp, let lookup = reader.lookup(frame, of: command, in: scope) {
+            if mayLookUp, once == nil, let lookup = reader.lookup(frame, of: command, in: scope) {
                 let request = ClientRequest(lookup, frame, command, tick: node.ticks, at: now)
                 if node.expireSlack > 0, command.usesKeys {
                     request.rule.key = Self.hash(ofKey: frame.bytes(1)[...])
@@ -210,11 +216,12 @@ package final class ClientState {
                 return .queued
             }
             if envelope != nil { request.envelope = envelope }
+            if once != nil { request.once = once }
             // The node that has forwarded a request runs its plan.
             if !isFromNode { prepare(request, of: command) }
             return .run(request)
         } catch {
-            return refuse(error)
+            return refuse(finish(once, with: error))
         }
     }
 

@@ -6,7 +6,8 @@
 // the leader meanwhile. Any other write fails, because it may have been executed.
 //
 // A write must not overtake an earlier one of its client and slot, which could then not be
-// repeated. So it is postponed if it would go to another place, or wait for a leader.
+// repeated. So it is postponed if it would go to another place, or wait for a leader. If both have
+// tickets, it names the earlier one, and the group returns it until that one has run.
 //
 // A request that runs out of time is UNAVAILABLE if its client has missed a leader meanwhile, and
 // otherwise OVERLOADED: the first word decides where an operator looks for the cause.
@@ -22,9 +23,9 @@ import StateMachine
 extension Dispatcher {
     /// Sends a step to this node's replica of its group.
     func submit(_ step: RequestStep, of request: ClientRequest) {
-        guard client != nil, mayConfirm(step, of: request), mayWrite(step, of: request) else {
-            return
-        }
+        guard client != nil, mayConfirm(step, of: request), number(step, of: request),
+            mayWrite(step, of: request)
+        else { return }
         if case .node(let id) = step.operation.reach {
             if step.operation.isPoll, NodeID(id) == host.leaders.localNode,
                 let frame = step.operation.frame,
@@ -52,7 +53,7 @@ extension Dispatcher {
             target: step.target,
             elsewhere: elsewhere(step),
             ticksWaited: node.ticks - step.tick,
-            predecessor: predecessor(of: step, in: request)
+            predecessor: predecessor(of: step, in: request)?.place
         )
     }
 
@@ -68,12 +69,20 @@ extension Dispatcher {
         }
     }
 
-    /// Returns the place of the write that this one must follow. A client that follows MOVED
-    /// orders its own repeats.
-    private func predecessor(of step: RequestStep, in request: ClientRequest) -> RequestStep.Place?
-    {
+    /// Returns the write that this one must follow. A client that follows MOVED orders its own
+    /// repeats.
+    private func predecessor(of step: RequestStep, in request: ClientRequest) -> RequestStep? {
         guard step.isWrite, elsewhere(step) == .forward else { return nil }
-        return pipeline.runningWrite(before: request)?.step?.place
+        return pipeline.runningWrite(before: request)?.step
+    }
+
+    /// Lets the next attempt of a write name `earlier`, if its group can check that.
+    private func order(_ step: RequestStep, of request: ClientRequest, after earlier: RequestStep?)
+    {
+        let group = node.group(ofSlot: step.operation.slot)
+        let canOrder = earlier?.ticket != nil && host.level(of: group).has(.orderedWrites)
+        step.ticket?.follow(canOrder ? earlier?.ticket : nil)
+        request.hasPredecessor = step.ticket?.predecessor != nil
     }
 
     /// Follows the route of a step that this node's replica does not serve.
@@ -117,22 +126,27 @@ extension Dispatcher {
     // MARK: Other nodes
 
     private func forward(_ step: RequestStep, of request: ClientRequest, to leader: NodeID) {
-        let before = predecessor(of: step, in: request) ?? .here
-        guard before == .here || before == .forwarded(leader) else {
+        let earlier = predecessor(of: step, in: request)
+        guard earlier == nil || earlier?.place == .forwarded(leader) else {
             return retry(step, of: request)
         }
         step.place = .forwarded(leader)
-        var frame = step.operation.forwarded(for: request.frame)
-        if request.demand.scope == .sessions { frame = state.reader.scoped(frame) }
+        let frame = forwardedFrame(step, of: request)
         if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
+        step.ticket?.frame = frame
         step.ticket?.hasWaited = hasLateWrite || node.ticks - step.tick > 1
+        order(step, of: request, after: earlier)
         // On another connection it could overtake the write before it.
-        let earlier = before == .here ? nil : pipeline.runningWrite(before: request)?.step?.lane
-        let lane = earlier ?? Forward.Lane(to: leader, for: step.operation.action)
+        let lane = earlier?.lane ?? Forward.Lane(to: leader, for: step.operation.action)
         step.lane = lane
-        host.forward(
-            Forward(lane: lane, bytes: frame.bytes, target: step.target, ticket: step.ticket)
-        )
+        // The received bytes begin with the proxy's envelope.
+        let bytes = request.once == nil || step.ticket != nil ? frame.bytes : frame.bytes(after: [])
+        host.forward(Forward(lane: lane, bytes: bytes, target: step.target, ticket: step.ticket))
+    }
+
+    func forwardedFrame(_ step: RequestStep, of request: ClientRequest) -> RequestFrame {
+        let frame = step.operation.forwarded(for: request.frame)
+        return request.demand.scope == .sessions ? state.reader.scoped(frame) : frame
     }
 
     /// Returns `nil` if the write cannot have a ticket, or its leader may not know envelopes.
@@ -152,6 +166,11 @@ extension Dispatcher {
     /// node or by this one, has its id. Returns `nil` if the write cannot be repeated.
     private func identified(_ step: RequestStep, of request: ClientRequest) -> Action? {
         let action = step.operation.action
+        let earlier = predecessor(of: step, in: request)
+        if step.ticket == nil, earlier?.place == .here, earlier?.ticket != nil {
+            step.ticket = ticket(for: step.operation, forwardedFrame(step, of: request))
+        }
+        order(step, of: request, after: earlier)
         guard let ticket = step.ticket else {
             guard step.target.step == 0, let envelope = request.envelope else { return action }
             return envelope.applied(to: action)
@@ -197,7 +216,8 @@ extension Dispatcher {
         switch failure {
         // If an attempt is too late to follow a MOVED, it has spent its time in queues.
         case .moved: retry(step, of: request, hasMissedLeader: !isOverdue)
-        case .noLeader, .recalled: retry(step, of: request, hasMissedLeader: failure == .noLeader)
+        case .noLeader, .recalled, .early:
+            retry(step, of: request, hasMissedLeader: failure == .noLeader)
         // This node was removed. The request waits until a balancer leaves it: clients retry after
         // a broken connection, but Django takes an error for a logout.
         case .removed: retry(step, of: request, hasMissedLeader: true)
@@ -220,7 +240,7 @@ extension Dispatcher {
         if hasMissedLeader { missedLeaderTick = node.ticks }
         guard !isCount(step) else { return fail(step, of: request, .unavailable, .countMoved) }
         // A write that has certainly not run starts afresh, so that its number does not stay open.
-        if step.ticket?.wasLost == false { step.ticket = nil }
+        if let ticket = step.ticket, !ticket.wasLost, !ticket.isAwaited { step.ticket = nil }
         guard !node.isOverdue(since: step.tick) else {
             let isBusy = missedLeaderTick < step.tick
             let problem =
@@ -270,17 +290,18 @@ extension Dispatcher {
         client?.serveLater()
     }
 
-    /// Returns the later writes whose order with this step matters. A script runs alone at its
-    /// client's node, so those behind a forwarded one belong to other clients.
+    /// Returns the later writes whose order with this step matters. Those behind a forwarded one
+    /// may belong to other clients, and its group keeps the order by their numbers.
     private func writes(after step: RequestStep, of request: ClientRequest) -> [ClientRequest] {
-        presence.hasGivenUp || forwarder.doubts(request.sequence) || step.operation.action.isScript
+        presence.hasGivenUp || forwarder.doubts(request.sequence) || request.envelope != nil
+            || step.operation.action.isScript
             ? [] : pipeline.writes(after: request)
     }
 
     /// Whether a later write to the same slot may have taken effect, which this one could undo.
     private func isOvertaken(_ step: RequestStep, of request: ClientRequest) -> Bool {
         writes(after: step, of: request).contains { later in
-            guard let other = later.step else { return true }
+            guard let other = later.step else { return !later.hasPredecessor }
             // Of two writes that were sent in order, the group refuses the earlier after the later.
             return other.ticket?.wasLost == true
                 && other.ticket?.number ?? .max < step.ticket?.number ?? .max

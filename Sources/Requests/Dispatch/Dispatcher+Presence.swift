@@ -63,7 +63,8 @@ extension Dispatcher {
         guard let client else { return }
         presence.tick(input, isReading: client.isReading, patience: node.patienceTicks)
         checkPresence()
-        if state.isForwarder, client.isReading, !isIdle,
+        if state.isForwarder || pipeline.running(pipeline.front)?.once != nil, client.isReading,
+            !isIdle,
             forwarder.tick(front: pipeline.front, patience: node.patienceTicks)
         {
             withdrawWrites()
@@ -111,6 +112,7 @@ extension Dispatcher {
         step.confirmation = .needed(isPrompt: age < Limits.newConnectionMilliseconds)
         // The confirmed step is another write.
         step.ticket = nil
+        step.writeNumber = request.once?.nextStep() ?? 0
         presence.listen(isTickNear: host.isTickNear)
         postponeToListen(step, of: request)
     }

@@ -215,7 +215,9 @@ package final class Dispatcher {
         var target = target(of: request)
         target.step = request.stepCount
         request.stepCount += 1
-        return RequestStep(operation, target, tick: tick)
+        let step = RequestStep(operation, target, tick: tick)
+        if step.isWrite, let once = request.once { step.writeNumber = once.nextStep() }
+        return step
     }
 
     func openStep(_ target: ReplyTarget, of request: ClientRequest) -> RequestStep? {
@@ -245,6 +247,9 @@ package final class Dispatcher {
                 return end(step, of: request, with: result.reply)
             }
             postponeToConfirm(step, of: request)
+        case .failed(.early, _) where !state.isFromNode: retry(step, of: request)
+        case .failed(.oldLevel, _) where request.once != nil:
+            fail(step, of: request, .unavailable, .unnumbered)
         // Only writes with receipts are repeated.
         case .failed(.oldLevel(let needed), _)
         where state.isForwarder && needed > .receipts && host.hasMember(below: needed):
@@ -279,7 +284,8 @@ package final class Dispatcher {
     }
 
     private func end(_ step: RequestStep, of request: ClientRequest, with reply: RESPValue) {
-        step.ticket = nil
+        // The next write keeps this ticket, and would keep all earlier ones with it.
+        step.ticket.take()?.follow(nil)
         if step.place != .here || step.operation.action.hasManyCommands { request.hasCopies = true }
         request.isReplyShared = !request.hasCopies
         if request.step.take() == nil { forked[step.target.step] = nil }
@@ -288,7 +294,10 @@ package final class Dispatcher {
     }
 
     private func answer(_ request: ClientRequest, with reply: RESPValue) {
-        client?.answer(request, with: reply)
+        guard let once = request.once, let error = reply.asError else {
+            return client?.answer(request, with: reply) ?? ()
+        }
+        client?.answer(request, with: RESPValue(state.finish(once, with: error)))
     }
 
     // MARK: Outages

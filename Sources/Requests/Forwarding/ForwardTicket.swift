@@ -1,49 +1,31 @@
 // Numbers the writes that a reactor forwards, so that a group applies each at most once however
-// often it is sent (`Receipts` in `StateMachine`).
+// often it is sent (`Receipts` in `StateMachine`). A proxy's write brings its own number.
 //
 // A write gets its number when it is first sent, not when it is queued: clients take turns in the
 // queue, and a group keeps receipts only for a short range of numbers. The number stays open while
-// anything holds its ticket: the client's request, or the forwarder if the client has gone.
+// anything holds its ticket: the client's request, the forwarder if the client has gone, or the
+// ticket of the next write.
 
 import Commands
 import HoldfastWire
-import NIOCore
 import StateMachine
 
-/// The numbers of one reactor's writes to one group.
-final class ForwardNumbers {
-    fileprivate let sender: UInt64
-    fileprivate private(set) var oldest: UInt64 = 0
-    /// For each number from `oldest` on.
-    private var isOpen = CircularBuffer<Bool>()
-
-    init(sender: UInt64) { self.sender = sender }
-
-    fileprivate func open() -> UInt64 {
-        isOpen.append(true)
-        return oldest + UInt64(isOpen.count - 1)
-    }
-
-    fileprivate func close(_ number: UInt64) {
-        isOpen[offset: Int(number - oldest)] = false
-        while isOpen.first == false {
-            isOpen.removeFirst()
-            oldest += 1
-        }
-    }
-}
-
-/// A forwarded write, through all its attempts.
+/// A numbered write, through all its attempts.
 package final class ForwardTicket {
-    let frame: RequestFrame
+    var frame: RequestFrame
     /// `nil` until the write is sent.
     private(set) var number: UInt64?
     /// Whether an attempt has ended without a result, and so may have taken effect.
     var wasLost = false
     /// Whether it had waited before this attempt, so that its recall must not.
     var hasWaited = false
+    /// The write that must have its receipt before this one runs.
+    private(set) var predecessor: ForwardTicket?
+    /// Whether a later write has named this one, which must then keep its number.
+    private(set) var isAwaited = false
     private var envelope: Envelope
-    private let numbers: ForwardNumbers
+    /// `nil` for a proxy's write.
+    private let numbers: ForwardNumbers?
 
     /// Returns `nil` if the action cannot be repeated under an id.
     init?(
@@ -60,14 +42,31 @@ package final class ForwardTicket {
         self.envelope = envelope
     }
 
-    deinit { if let number { numbers.close(number) } }
+    init(ofProxy envelope: Envelope, _ frame: RequestFrame) {
+        (self.envelope, self.frame, numbers) = (envelope, frame, nil)
+        (number, wasLost) = (envelope.id.number, envelope.isRepeat)
+    }
+
+    deinit { if let number { numbers?.close(number) } }
+
+    /// Sets the predecessor for the next attempt.
+    func follow(_ other: ForwardTicket?) {
+        let isComparable =
+            other?.envelope.id.sender == envelope.id.sender && other?.numbers === numbers
+        predecessor = isComparable ? other : nil
+        predecessor?.isAwaited = true
+    }
 
     /// Returns the envelope for an attempt that is sent now.
     func nextEnvelope() -> Envelope {
-        envelope.isRepeat = number != nil
-        envelope.id.number = number ?? numbers.open()
-        envelope.id.oldest = numbers.oldest
-        number = envelope.id.number
+        envelope.isRepeat = wasLost
+        if let numbers {
+            envelope.isRepeat = number != nil
+            envelope.id.number = number ?? numbers.open()
+            envelope.id.oldest = numbers.oldest
+            number = envelope.id.number
+        }
+        envelope.id.predecessor = predecessor?.number.flatMap { $0 < envelope.id.number ? $0 : nil }
         return envelope
     }
 }

@@ -1,5 +1,5 @@
-// Notices, at a leader, that a node which has forwarded requests is frozen or cut off. Such a node
-// cannot recall the writes that its clients give up, so the leader returns them all.
+// Notices that a node which has forwarded requests, or a proxy, is frozen or cut off. It cannot
+// recall the writes that its clients give up, so this node returns them all.
 //
 // A node that waits for a reply sends an empty line at each tick (`ForwardQueue.signOfLife`).
 // Releases up to 0.2.0 do not; they repeat the writes that are returned.

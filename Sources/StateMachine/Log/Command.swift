@@ -102,7 +102,8 @@ extension Command {
         return switch self {
         case .raiseLevel(let level): level
         case .audited(let command, by: _): command.level
-        case .forwarded(let command, _): max(.receipts, command.level)
+        case .forwarded(let command, let id):
+            max(id.isExtended ? .orderedWrites : .receipts, command.level)
         case .call(let call): call.command.level
         case .transaction(let transaction), .script(let transaction, _): transaction.level
         case .create(let create): create.level
@@ -186,6 +187,7 @@ enum CommandTag: UInt8 {
     case trim = 71
     case applications = 72
     case trim5 = 73
+    case forwarded6 = 74
 }
 
 extension Command {
@@ -245,7 +247,8 @@ extension Command {
             writer.write(.audited, requester.encode)
             command.encode(into: &writer)
         case .forwarded(let command, let id):
-            writer.write(.forwarded, id.encode)
+            writer.write(id.isExtended ? .forwarded6 : .forwarded, id.encode)
+            if id.isExtended { id.encodeExtension(into: &writer) }
             command.encode(into: &writer)
         case .limited(let command, let limit):
             writer.write(.limited, limit.encode)
@@ -315,7 +318,8 @@ extension Command {
         case .time: self = .time
         case .raiseLevel: self = .raiseLevel(ClusterLevel(rawValue: try reader.readUInt8()))
         case .audited: self = try reader.readAuditedCommand()
-        case .forwarded: self = try reader.readForwardedCommand()
+        case .forwarded: self = try reader.readForwardedCommand(isExtended: false)
+        case .forwarded6: self = try reader.readForwardedCommand(isExtended: true)
         case .limited: self = try reader.readLimitedCommand()
         case nil: self = .oldCall(try OldCall(tag: byte, from: &reader))
         }

@@ -112,6 +112,10 @@ package enum Refusal: Equatable, Sendable {
     case keysChanged
     /// A later write of the same client to the same slot was applied first.
     case overtaken
+    /// The write's predecessor has not been applied.
+    case early
+    /// The application has too many active proxies to number the writes of another.
+    case tooManySenders
     /// An earlier attempt of this forwarded write may have been applied; its outcome is lost.
     case forgotten
     /// The command could add more than its leader has allowed.

@@ -8,6 +8,7 @@
 //     events    the event log
 //     senders   the receipts of forwarded writes
 //     marks     the marks of deleted session keys
+//     proxies   the receipts of the proxies' writes
 //     end       the state digest, a hash of the contents (`StateDigest`)
 //
 // The bytes come from a disk or a peer, and an inconsistent state machine would trap later. So
@@ -146,7 +147,13 @@ package struct SnapshotDecoder: Sendable {
                 let chunk = try body.readLengthPrefixed(limit: body.remaining)
                 try machine?.events.restore(chunk)
             }
-        case .senders: while !body.isAtEnd { try machine?.receipts.restore(from: &body) }
+        case .senders: while !body.isAtEnd { try machine?.receipts[0].restore(from: &body) }
+        case .proxies:
+            while !body.isAtEnd,
+                let table = machine?.receiptTable(of: try ApplicationID(from: &body))
+            {
+                try machine?.receipts[table].restore(from: &body)
+            }
         case .marks:
             while !body.isAtEnd { try machine?.keyspace.sessionKeys.restoreMark(from: &body) }
         case .end:

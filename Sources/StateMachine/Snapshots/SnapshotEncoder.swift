@@ -40,6 +40,7 @@ package struct SnapshotEncoder: Sendable {
         case .events: writeEvents(&body)
         case .senders: writeSenders(&body)
         case .marks: writeMarks(&body)
+        case .proxies: writeProxies(&body)
         case .end:
             body.write(machine.digest.rawValue)
             isDone = true
@@ -127,12 +128,12 @@ package struct SnapshotEncoder: Sendable {
             position += 1
         }
         guard position == chunks.count else { return }
-        stage = machine.receipts.senders.isEmpty ? stageAfterSenders : .senders
+        stage = machine.receipts[0].senders.isEmpty ? stageAfterSenders : .senders
         position = 0
     }
 
     private mutating func writeSenders(_ body: inout ByteWriter) {
-        let senders = machine.receipts.senders
+        let senders = machine.receipts[0].senders
         while position < senders.count, body.count < Limits.snapshotSectionBytes {
             senders[position].encode(into: &body)
             position += 1
@@ -143,8 +144,10 @@ package struct SnapshotEncoder: Sendable {
     }
 
     private var stageAfterSenders: SnapshotSection {
-        machine.keyspace.sessionKeys.memoryBytes == 0 ? .end : .marks
+        machine.keyspace.sessionKeys.memoryBytes == 0 ? stageAfterMarks : .marks
     }
+
+    private var stageAfterMarks: SnapshotSection { machine.receipts.count == 1 ? .end : .proxies }
 
     private mutating func writeMarks(_ body: inout ByteWriter) {
         let next = machine.keyspace.sessionKeys.encodeMarks(
@@ -152,7 +155,18 @@ package struct SnapshotEncoder: Sendable {
             into: &body,
             bytes: Limits.snapshotSectionBytes
         )
-        if let next { position = next } else { stage = .end }
+        position = next ?? 0
+        if next == nil { stage = stageAfterMarks }
+    }
+
+    /// Writes the table of one application.
+    private mutating func writeProxies(_ body: inout ByteWriter) {
+        position += 1
+        for sender in machine.receipts[position].senders {
+            body.write(machine.receipts[position].application?.number ?? 0)
+            sender.encode(into: &body)
+        }
+        if position == machine.receipts.count - 1 { stage = .end }
     }
 
     /// Returns up to 4,096 timers of the current slot's list; moves to the next slot at the end of

@@ -15,6 +15,7 @@
 //     7    senders  of forwarded writes, if there are any: id u64 | last use | floor | n | n x
 //                   (gap to the previous number | lane)
 //     8    marks    of deleted session keys, if there are any: `SessionKeys+Snapshot.swift`
+//     9    proxies  from level 6 on, if there are any: application u8 | a sender, as above
 //     6    end      state digest u64
 //
 // The header holds, in this order:
@@ -52,6 +53,7 @@ enum SnapshotSection: UInt8, Comparable {
     case events = 5
     case senders = 7
     case marks = 8
+    case proxies = 9
     case end = 6
 
     static func < (left: SnapshotSection, right: SnapshotSection) -> Bool {

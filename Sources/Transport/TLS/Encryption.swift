@@ -171,6 +171,12 @@ package final class Encryption: Sendable {
 
     func contexts() throws(Failure) -> TLSContexts { try state.withLock { $0 }.get() }
 
+    /// Why TLS cannot be used; `nil` if it can.
+    package var problem: Failure? {
+        do { _ = try contexts() } catch { return error }
+        return nil
+    }
+
     /// Seconds until the chain of certificates that clients see expires; `nil` if there is none.
     package var secondsToExpiry: Int64? {
         guard let expires = try? contexts().clientCertificateExpiresAt else { return nil }

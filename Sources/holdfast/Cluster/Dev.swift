@@ -6,8 +6,11 @@ import ClusterConfig
 import ClusterStatus
 import Glibc
 import HoldfastAdmin
+import HoldfastProxy
+import NodeBasics
 import Sealing
 import Synchronization
+import Transport
 import UnixSignals
 
 struct Dev: AsyncParsableCommand {
@@ -68,6 +71,14 @@ struct Dev: AsyncParsableCommand {
         help: "A line of the configuration, such as 'groups: 2'. Can be repeated."
     )
     var settings: [String] = []
+
+    @Flag(
+        help: """
+            Also run 'holdfast proxy' at 127.0.0.1:6379, or at any free port with --port 0. \
+            HOLDFAST_REDIS_URL then names it.
+            """
+    )
+    var proxy = false
 
     @Flag(help: "Print one JSON object instead of text, when the cluster is ready.")
     var json = false
@@ -130,6 +141,7 @@ private struct DevRun {
     private let directory: DevDirectory
     private let nodes: DevNodes
     private let signals: ReceivedSignals
+    private var proxy: ProxyServer?
     private var restarts: [(node: NodeConfiguration, at: ContinuousClock.Instant)] = []
 
     init(_ options: Dev, _ directory: DevDirectory, _ signals: ReceivedSignals) {
@@ -147,6 +159,7 @@ private struct DevRun {
         } catch {
             outcome = .failure(error)
         }
+        await proxy?.stop()
         nodes.stop()
         try directory.removeIfTemporary()
         return try outcome.get()
@@ -162,7 +175,13 @@ private struct DevRun {
         } catch {
             return error.report()
         }
-        let addresses = DevAddresses(directory, pids: nodes.pids)
+        var addresses = DevAddresses(directory, pids: nodes.pids)
+        do {
+            if options.proxy { addresses.proxy = try await startProxy().description }
+        } catch {
+            reportError(error.description)
+            return 69
+        }
         if !HostName.isLoopback(directory.configuration.nodes[0].host) {
             reportError("warning: everyone who reaches the ports can read and end all sessions")
         }
@@ -173,6 +192,18 @@ private struct DevRun {
             await pause()
         }
         return 0
+    }
+
+    private mutating func startProxy() async throws(ListenError) -> ListenAddress {
+        let configuration = directory.configuration
+        let server = ProxyServer(
+            nodes: configuration.nodes,
+            cluster: configuration.cluster.text,
+            ProxyAccess(Encryption(configuration), login: nil)
+        ) { reportError("proxy: \($0)") }
+        proxy = server
+        let port = options.port == 0 ? 0 : 6379
+        return try await server.serveClients(at: .loopback(host: "127.0.0.1", port: port))
     }
 
     /// Returns an exit code if the cluster does not become ready.

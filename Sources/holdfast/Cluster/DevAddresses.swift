@@ -8,6 +8,8 @@ import Sealing
 struct DevAddresses {
     private let directory: DevDirectory
     private let pids: [String: CInt]
+    /// The address of the proxy, if one runs.
+    var proxy: String?
 
     init(_ directory: DevDirectory, pids: [String: CInt]) {
         self.directory = directory
@@ -16,7 +18,7 @@ struct DevAddresses {
 
     private var nodes: [NodeConfiguration] { directory.configuration.nodes }
     private var host: String { HostName.isWildcard(nodes[0].host) ? "127.0.0.1" : nodes[0].host }
-    private var redisURL: String { "redis://\(address(nodes[0].standalonePort))" }
+    private var redisURL: String { "redis://\(proxy ?? address(nodes[0].standalonePort))" }
     private var httpURL: String? { nodes[0].httpPort.map { "http://\(address($0))" } }
     private var seeds: [String] { nodes.map { address($0.clusterPort) } }
 

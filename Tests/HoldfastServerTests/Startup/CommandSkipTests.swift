@@ -157,15 +157,17 @@ struct CommandSkipTests {
 
     @Test("only the command, its further attempts and attestations of its result are replaced")
     func rewrite() throws {
-        func forwarded(_ number: UInt64) -> Command {
-            .forwarded(set("b"), ForwardID(sender: 1, number: number, oldest: 0, lane: 0))
+        func forwarded(_ number: UInt64, after predecessor: UInt64? = nil) -> Command {
+            var id = ForwardID(sender: 1, number: number, oldest: 0, lane: 0)
+            id.predecessor = predecessor
+            return .forwarded(set("b"), id)
         }
         func attest(_ index: UInt64) -> Command {
             .attest(Attestation(index: index, votes: [.init(node: 1, digest: .init(rawValue: 1))]))
         }
         let old = log([
             [set("a")], [set("b"), forwarded(1), set("b")],
-            [forwarded(1), forwarded(2), attest(1), attest(2)],
+            [forwarded(1), forwarded(2, after: 1), attest(1), attest(2)],
         ])
         let new = log([
             [set("a")], [set("b"), .time, set("b")], [.time, forwarded(2), attest(1), .time],

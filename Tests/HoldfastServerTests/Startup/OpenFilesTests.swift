@@ -1,6 +1,7 @@
 // The number of clients that can connect.
 
 import Logging
+import NodeBasics
 import Testing
 
 @testable import HoldfastServer
@@ -30,8 +31,8 @@ struct OpenFilesTests {
 
     @Test("raising the limit returns it, and a second time changes nothing")
     func raise() {
-        let limit = OpenFiles.raiseLimit()
+        let limit = raiseFileLimit()
         #expect(limit >= 256)
-        #expect(OpenFiles.raiseLimit() == limit)
+        #expect(raiseFileLimit() == limit)
     }
 }

@@ -61,7 +61,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case leaseReads, quorumReads, followerReads, lapsedLeases
     /// Events of `Cluster`, the simulation of requests.
     case requestFaults, replies, errorReplies, givenUp, halfCloses, forwards, lostForwards
-    case transactions, publications, confirmations, lateSaves, denials
+    case transactions, publications, confirmations, lateSaves, denials, proxyRepeats, scripts
     case histories
     /// Histories on which the linearizability search gave up.
     case undecided

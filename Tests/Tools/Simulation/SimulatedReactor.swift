@@ -1,5 +1,5 @@
 // The host of the server's `ReactorCore` in a simulated process, with one reactor. It has no
-// scripts, subscribers or backups. Each simulation adds its own clock, network and disk.
+// Lua, subscribers or backups. Each simulation adds its own clock, network and disk.
 //
 // It must never decide anything: only the code under test does that.
 
@@ -17,6 +17,7 @@ import StateMachine
 class SimulatedReactor: ReactorHost {
     let id: NodeID
     let core: ReactorCore
+    let scriptSources: any ScriptSources = KnownScripts()
     var view: NodeView { core.view }
     var groups: [LocalGroup] { core.groups.compactMap(\.self) }
 
@@ -80,6 +81,7 @@ class SimulatedReactor: ReactorHost {
     func readProcess() -> ProcessReading { ProcessReading() }
     func evict(_ client: ClientID, limit: Int) { unexpected() }
     func forward(_ forward: Forward) { unexpected() }
+    func makeScripts(for group: LocalGroup) -> any GroupScripts { AppendScripts(group, core) }
     func submit(_ request: GroupRequest) { core.submit(request) }
 
     func lookUp(_ request: Requests.ClientRequest, in id: GroupID, suitsFollower: Bool) -> Bool {
@@ -99,7 +101,6 @@ class SimulatedReactor: ReactorHost {
     // MARK: What none needs
 
     var leaders: GroupDirectory { core.directory }
-    var scriptSources: any ScriptSources { NoScripts() }
     func level(of group: GroupID) -> ClusterLevel { .latest }
     func hasMember(below level: ClusterLevel) -> Bool { false }
     func hasAddress(of node: NodeID) -> Bool { true }
@@ -111,7 +112,6 @@ class SimulatedReactor: ReactorHost {
     func recordGroupTime(since start: Instant) {}
     func releaseInBackground(_ command: inout LongCommand?) { command = nil }
     func pass(_ outbox: ReactorCore.Outbox, to reactor: Int) { unexpected() }
-    func makeScripts(for group: LocalGroup) -> any GroupScripts { unexpected() }
     func beginBackup(_ target: ReplyTarget, _ group: LocalGroup) { unexpected() }
 
     private func unexpected(_ name: String = #function) -> Never {
@@ -130,11 +130,4 @@ struct PlainDisk {
         while let last = entries.last, last.index >= first.index { entries.removeLast() }
         entries += batch.entries
     }
-}
-
-final class NoScripts: ScriptSources {
-    func check(_ script: Script) {}
-    func resolve(_ script: inout Script) {}
-    func contains(_ sum: String) -> Bool { false }
-    func removeAll() {}
 }

@@ -7,7 +7,7 @@
 //     healed    each request must get its reply, and no error
 //
 // This file has the run and the faults. `ClusterNode` is a process, `Visitor` a client, and
-// `ListHistory` checks the replies.
+// `ListHistory` checks the replies. In some runs, clients come through two `ClusterProxy`s.
 //
 // It must never: use randomness except from its stream, or depend on the order of a dictionary.
 
@@ -17,6 +17,7 @@ import HoldfastWire
 import Keyspace
 import NIOCore
 import NodeCore
+import ProxyCore
 import RaftCore
 import Replica
 import Requests
@@ -68,6 +69,7 @@ final class Cluster {
     let ids: [NodeID]
     /// The running processes.
     private(set) var nodes: [NodeID: ClusterNode] = [:]
+    private(set) var proxies: [ClusterProxy] = []
     private var sockets: [Socket] = []
     private var partition: (side: [NodeID], until: UInt64) = ([], 0)
     /// For each group, the last entry that any node has applied.
@@ -92,6 +94,7 @@ final class Cluster {
         (self.seed, self.random, self.trace) = (seed, random, trace)
     }
 
+    var members: [Pulse.Member] { ids.map { .init(id: $0.rawValue, host: "node", port: 1) } }
     var hasFaults: Bool { now < Self.faultsEnd }
     var isHealed: Bool { now >= Self.healedAt }
     var hasVisits: Bool { now < Self.visitsEnd }
@@ -99,6 +102,7 @@ final class Cluster {
     func run() -> RunResult {
         log("\(ids.count) nodes, \(groupCount) groups, together \(isTogether), reads \(reads)")
         for id in ids { start(id, from: Array(repeating: .init(), count: groupCount)) }
+        if seed % 5 < 2 { proxies = (0..<2).map { _ in ClusterProxy(in: self) } }
         let visitors = (0..<6).map { Visitor(number: $0, in: self) }
         for visitor in visitors { after(Time.second / 2, visitor.visit) }
         after(Time.second * 3 / 4, injectFault)
@@ -111,7 +115,9 @@ final class Cluster {
             fail("a request has no reply after the healing")
         }
         if let violation = history.violation() { fail(violation) }
+        for proxy in proxies { counts[.proxyRepeats] += UInt64(proxy.core?.counts.repeats ?? 0) }
         // Break the reference cycles.
+        for proxy in proxies { proxy.stop() }
         for id in ids { nodes[id]?.stop() }
         for socket in sockets { socket.receiver = nil }
         queue = EventQueue()
@@ -187,10 +193,7 @@ final class Cluster {
         as role: UserRole? = .app
     ) -> Socket {
         let node = nodes[id]
-        let (near, far) = (Socket(at: source, in: self), Socket(at: node, in: self))
-        (near.peer, far.peer) = (far, near)
-        near.sendsRequests = true
-        sockets += [near, far]
+        let (near, far) = socketPair(from: source, to: node)
         far.receiver = node.map { node in
             { [hasUsers] segment in
                 let connection = NodeConnection(far, port, at: node)
@@ -199,6 +202,14 @@ final class Cluster {
             }
         }
         return near
+    }
+
+    func socketPair(from source: ClusterNode?, to node: ClusterNode?) -> (Socket, Socket) {
+        let (near, far) = (Socket(at: source, in: self), Socket(at: node, in: self))
+        (near.peer, far.peer) = (far, near)
+        near.sendsRequests = true
+        sockets += [near, far]
+        return (near, far)
     }
 
     func addToFingerprint(_ bytes: ByteBuffer) {
@@ -231,7 +242,17 @@ final class Cluster {
         guard !isImpaired || fault == .reset || fault == .transfer || random.oneIn(5) else {
             return
         }
+        // A node that wakes cannot know that a paused proxy's client has gone.
+        let pauses = fault == .pause || fault == .stall
+        guard !pauses || !proxies.contains(where: \.isPaused) else { return }
         counts[.requestFaults] += 1
+        if !proxies.isEmpty, pauses || fault == .reset, random.oneIn(2) {
+            let proxy = random.pick(proxies)
+            log("\(fault) at a proxy, \(duration / Time.millisecond) ms")
+            if fault == .reset { return proxy.breakLinks(to: node) }
+            let isQuiet = nodes.values.allSatisfy { !$0.isPaused && $0.stall == nil }
+            return isQuiet ? proxy.pause(for: duration) : ()
+        }
         log("\(fault) at \(node.id.rawValue), \(duration / Time.millisecond) ms")
         switch fault {
         case .crash: crash(node, for: duration)

@@ -77,6 +77,16 @@ final class ClusterNode: SimulatedReactor {
     var isPaused: Bool { cluster.now < pausedUntil }
     var hasRequests: Bool { connections.contains(where: \.hasRequests) }
 
+    var pulse: Pulse {
+        var pulse = Pulse(cluster: "simulated", node: id.rawValue)
+        (pulse.level, pulse.isReady) = (.latest, view.access.stage == .member)
+        (pulse.isTogether, pulse.members) = (cluster.isTogether, cluster.members)
+        if let leader = core.directory.entries[0].leader {
+            (pulse.leader, pulse.term) = (leader.rawValue, groups[0].replica.raft.term.rawValue)
+        }
+        return pulse
+    }
+
     func pause(for duration: UInt64) {
         guard !isPaused else { return }
         pausedUntil = cluster.now + duration

@@ -91,6 +91,12 @@ final class NodeConnection: DispatchClient, TurnTaker, ReplySender {
             dispatcher.state.greeted(as: hello.name)
             dispatcher.state.name = hello.name ?? []
             answer(request, with: .ok)
+        case .local(.pulse, let request): answer(request, with: node.pulse.reply)
+        case .local(.reset, let request):
+            let user = dispatcher.state.user
+            dispatcher.state.reset()
+            dispatcher.state.logIn(as: user)
+            answer(request, with: .status("RESET"))
         case .local(let command, _): node.cluster.fail("no client sends \(command)")
         }
         return true

@@ -1,5 +1,5 @@
 // Hashes and random values that follow from a seed. They keep nothing secret. Simulated clients use
-// no scripts, device keys or rotations, so the functions for those do nothing.
+// no device keys or rotations, so the functions for those do nothing.
 
 import Bytes
 import Commands
@@ -41,7 +41,7 @@ final class SeededSecrets: SessionSecrets, @unchecked Sendable {
 
     func mintSeed() -> Seed { Seed(high: random.next(), low: random.next()) }
     func mintChallenge() -> Challenge { Challenge(high: random.next(), low: random.next()) }
-    func sum(ofScript source: [UInt8]) -> String { "" }
+    func sum(ofScript source: [UInt8]) -> String { String(decoding: source, as: UTF8.self) }
     func isPublicKey(_ bytes: [UInt8]) -> Bool { false }
     func isSigned(_ text: [UInt8], _ signature: [UInt8], by key: [UInt8]) -> Bool { false }
     func seal(_ new: SessionID, for old: SessionID) -> [UInt8] { [] }

@@ -1,5 +1,6 @@
 // What clients send, and the replies that they expect. `ListHistory` checks those about lists.
 
+import Commands
 import HoldfastWire
 import Requests
 
@@ -12,6 +13,7 @@ extension Visitor {
         case 1, 2: transact(on: list)
         case 3: logOutOrSaveLate()
         case 4 where port == .standalone: savePages()
+        case 5...6 where usesProxy: runScript(on: list)
         default: mix(on: list)
         }
     }
@@ -70,6 +72,22 @@ extension Visitor {
         }
     }
 
+    /// Runs a script as client libraries do: with its text only after NOSCRIPT.
+    private func runScript(on list: Int, command: String = "EVALSHA") {
+        let attempt = attempt(on: list)
+        // Each version is new to the other nodes.
+        let script = "script\(cluster.now / Time.second / 2)"
+        let text =
+            "\(command) \(script) 1 \(ListHistory.keys[list]) \(ListHistory.mark(of: attempt))"
+        send([(text, [attempt])]) { [self] replies in
+            guard let reply = replies.first else { return save(to: list, times: 2) }
+            guard reply.asError != .noScript else { return runScript(on: list, command: "EVAL") }
+            cluster.counts[.scripts] += 1
+            // The next call finds the script at the same node.
+            if command == "EVAL" { runScript(on: list) } else { later(visit) }
+        }
+    }
+
     private func transact(on list: Int) {
         let isWatched = cluster.random.oneIn(2)
         var lines: [Line] = isWatched ? [("WATCH \(ListHistory.keys[list])", []), get(list)] : []
@@ -77,10 +95,11 @@ extension Visitor {
         lines.append(("MULTI", []))
         lines += queued.map { ($0.text, []) }
         lines.append(("EXEC", queued.flatMap(\.attempts)))
+        let exec = lines.count - 1
+        if usesProxy { lines.append(append(to: 1 - list)) }
         send(lines) { [self] replies in
-            guard replies.count == lines.count, let reply = replies.last else {
-                return save(to: list, times: 2)
-            }
+            guard replies.count > exec else { return save(to: list, times: 2) }
+            let reply = replies[exec]
             later(visit)
             guard case .array(let lengths) = reply, case .integer(let first)? = lengths.first else {
                 return expect(isWatched || reply != .null, "EXEC without WATCH", reply)

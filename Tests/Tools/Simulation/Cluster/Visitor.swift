@@ -1,6 +1,7 @@
 // A Redis client. It sends a pipeline and waits for the replies. After a timeout it closes its
 // connection, and continues at another node. `+Visits` has the pipelines.
 
+import Commands
 import HoldfastWire
 import NIOCore
 import RaftCore
@@ -32,6 +33,7 @@ final class Visitor {
     }
 
     var isPhone: Bool { number >= 4 }
+    var usesProxy: Bool { !cluster.proxies.isEmpty && port == .standalone && number != 5 }
     var isWaiting: Bool { completion != nil }
 
     /// Sends a pipeline. `completion` gets the replies; fewer if the connection has ended.
@@ -41,7 +43,7 @@ final class Visitor {
         (self.lines, replies, self.completion) = (lines, [], completion)
         mustSucceed = cluster.isHealed
         cluster.log("client \(number) sends \(lines.map(\.text))")
-        if isPhone, cluster.hasFaults, cluster.random.oneIn(20) {
+        if isPhone, !usesProxy, cluster.hasFaults, cluster.random.oneIn(20) {
             socket.heldUntil = cluster.now + cluster.milliseconds(1_000...2_500)
         }
         var bytes = ByteBuffer()
@@ -57,16 +59,22 @@ final class Visitor {
             socket.send(.data(part))
         }
         socket.send(.data(bytes))
-        // As `printf … | nc -N` does.
-        isHalfClosed = !isPhone && cluster.random.oneIn(10)
+        // As `printf … | nc -N` does. At a proxy with one link, the wait for that can make it late.
+        isHalfClosed = !isPhone && cluster.random.oneIn(10) && !(usesProxy && mustSucceed)
         if isHalfClosed { socket.send(.end) }
         restartTimeout()
     }
 
     private func connect() -> Socket {
-        let node = leader.take() ?? cluster.random.pick(cluster.ids)
-        cluster.log("client \(number) connects to the \(port) port of \(node.rawValue)")
-        let socket = cluster.connect(from: nil, to: node, port)
+        let socket: Socket
+        if usesProxy {
+            cluster.log("client \(number) connects to a proxy")
+            socket = cluster.random.pick(cluster.proxies).accept()
+        } else {
+            let node = leader.take() ?? cluster.random.pick(cluster.ids)
+            cluster.log("client \(number) connects to the \(port) port of \(node.rawValue)")
+            socket = cluster.connect(from: nil, to: node, port)
+        }
         socket.receiver = receive
         (self.socket, parser) = (socket, ReplyParser())
         return socket
@@ -110,11 +118,12 @@ final class Visitor {
         cluster.log("client \(number): \(line.text) \(line.attempts) -> \(reply.brief)")
         if port == .cluster, let address = reply.asError?.redirect?.address {
             leader = UInt64(address.dropFirst()).map { NodeID($0) }
-        } else if let error = reply.asError {
+        } else if let error = reply.asError, error != .noScript {
             // A starting node refuses the commands of a transaction.
             let codes = ["UNAVAILABLE", "OVERLOADED"] + (cluster.hasUsers ? ["EXECABORT"] : [])
             expect(
-                !mustSucceed && codes.contains(error.code),
+                !mustSucceed && codes.contains(error.code)
+                    && !error.text.contains("a later write"),
                 line.text,
                 reply
             )
@@ -129,8 +138,9 @@ final class Visitor {
             case .error(let text):
                 outcome = ErrorReply(text).effect == .unknown ? .unknown : .notDone
             case .integer(let length): outcome = .appended(length: Int(length))
+            case .ok: outcome = .applied
             case .bulk(let value): outcome = .read(value)
-            case .null: outcome = line.text == "EXEC" ? .notDone : .read([])
+            case .null, .nullArray: outcome = line.text == "EXEC" ? .notDone : .read([])
             default: return expect(false, line.text, reply)
             }
             cluster.history.attempts[attempt].outcome = outcome

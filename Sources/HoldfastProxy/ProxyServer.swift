@@ -1,0 +1,177 @@
+// Runs a `Proxy` on one event loop: its listeners, its connections to the nodes, and its ticks.
+
+package import ClusterConfig
+package import Commands
+import NIOCore
+import NIOPosix
+import NodeBasics
+package import ProxyCore
+import RaftCore
+import Secrets
+package import Transport
+
+/// How a proxy reaches the nodes. It can be replaced while the proxy runs.
+package struct ProxyAccess: Sendable {
+    package let encryption: Encryption
+    package let login: (name: String, password: String)?
+
+    package init(_ encryption: Encryption, login: (name: String, password: String)?) {
+        (self.encryption, self.login) = (encryption, login)
+    }
+}
+
+/// Unchecked, because its state is used only on `loop`.
+package final class ProxyServer: ProxyHost, @unchecked Sendable {
+    private let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+    private let known: [NodeConfiguration]
+    private let log: @Sendable (String) -> Void
+    private var encryption: Encryption
+    private var proxy: Proxy?
+    private var lastTick: UInt64 = 0
+
+    /// The default `limits.clients` of a node.
+    private static let clientsMax = 10_000
+    /// Descriptors for idle links, the nodes' pulses and the process itself.
+    private static let reservedFiles = 600
+    /// Longer than a node leaves a large request unread while it waits for a leader.
+    private static let ackTimeout = TimeAmount.seconds(6)
+    private static let stopTimeout = Duration.seconds(5)
+    private static let tick = UInt64(ProxyLimits.tickMilliseconds)
+    /// NIO keeps a connection's read buffer, and most clients are idle.
+    private static let clientReads = FixedSizeRecvByteBufferAllocator(capacity: 4_096)
+
+    package init(
+        nodes: [NodeConfiguration],
+        cluster: String?,
+        _ access: ProxyAccess,
+        log: @escaping @Sendable (String) -> Void
+    ) {
+        (known, encryption, self.log) = (nodes, access.encryption, log)
+        // Each client may have a link.
+        let fitting = max(64, (raiseFileLimit() - Self.reservedFiles) / 2)
+        if fitting < Self.clientsMax / 2 {
+            log("only \(fitting) clients can connect: raise the limit of open files")
+        }
+        proxy = Proxy(
+            members: nodes.map { .init(id: $0.number, host: $0.host, port: $0.standalonePort) },
+            cluster: cluster,
+            clientsMax: min(fitting, Self.clientsMax),
+            secrets: SystemSecrets(),
+            host: self
+        )
+        proxy?.login = access.login
+        loop.execute { self.tick() }
+    }
+
+    /// Applies to new links.
+    package func use(_ access: ProxyAccess) {
+        loop.execute {
+            self.encryption = access.encryption
+            self.proxy?.login = access.login
+        }
+    }
+
+    /// Closes all connections, and accepts no more. Waits for a moment without requests first.
+    package func stop() async {
+        let end = ContinuousClock.now + Self.stopTimeout
+        let stopIfIdle: @Sendable () -> Bool = {
+            guard self.proxy?.counts.heldBytes ?? 0 == 0 || .now > end else { return false }
+            self.proxy.take()?.stop()
+            return true
+        }
+        // Neither call throws: the task is not cancelled.
+        while (try? await loop.submit(stopIfIdle).get()) == false {
+            try? await Task.sleep(for: .milliseconds(2))
+        }
+    }
+
+    private func tick() {
+        lastTick = milliseconds
+        proxy?.tick()
+        // From now, so that no ticks pile up during a pause.
+        loop.scheduleTask(in: .milliseconds(Int64(Self.tick))) { self.tick() }
+    }
+
+    // MARK: Listeners
+
+    /// Accepts clients, and returns the address, which has the port if that was 0.
+    package func serveClients(at address: ListenAddress) async throws(ListenError) -> ListenAddress
+    {
+        try await address.bind(
+            bootstrap.childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    let socket = ProxyChannel()
+                    socket.onActive = {
+                        if let proxy = self.proxy {
+                            $0.delegate = proxy.accept($0)
+                        } else {
+                            $0.close()
+                        }
+                    }
+                    try channel.pipeline.syncOperations.addHandler(socket)
+                }
+            }
+            .childChannelOption(.allowRemoteHalfClosure, value: true)
+        )
+    }
+
+    package func serveStatus(at address: ListenAddress) async throws(ListenError) -> ListenAddress {
+        try await address.bind(
+            bootstrap.childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    guard let proxy = self.proxy else { return }
+                    try channel.pipeline.syncOperations.addHandler(StatusHandler(proxy))
+                }
+            }
+        )
+    }
+
+    private var bootstrap: ServerBootstrap {
+        ServerBootstrap(group: loop)
+            .serverChannelOption(.backlog, value: 4_096)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelOption(.maxMessagesPerRead, value: 64)
+            .childChannelOption(.recvAllocator, value: Self.clientReads)
+            .childChannelOption(.maxMessagesPerRead, value: 16)
+    }
+
+    // MARK: The host
+
+    package var milliseconds: UInt64 { MonotonicClock.now().milliseconds(since: .zero) }
+    package var isTickNear: Bool { milliseconds + 20 > lastTick + Self.tick }
+    package func report(_ message: String) { log(message) }
+
+    package func connect(to member: Pulse.Member, for delegate: any SocketDelegate)
+        -> any ProxySocket
+    {
+        let socket = ProxyChannel()
+        socket.delegate = delegate
+        let node = NodeConfiguration(member, like: known.first { $0.number == member.id })
+        encryption.connect(to: node, .clients, on: loop, ackTimeout: Self.ackTimeout) { socket }
+            .whenComplete { [loop] result in
+                // The future may have failed within this call.
+                loop.execute {
+                    socket.connected(result) {
+                        ($0 as? Encryption.Failure).map { "cannot be used: \($0)" }
+                            ?? "is not reachable"
+                    }
+                }
+            }
+        return socket
+    }
+}
+
+extension NodeConfiguration {
+    /// Creates a node whose connections go to the member's standalone port.
+    init(_ member: Pulse.Member, like known: NodeConfiguration? = nil) {
+        self.init(
+            name: known?.name ?? "node \(member.id)",
+            id: NodeID(member.id),
+            host: member.host,
+            listen: known?.listen,
+            clusterPort: member.port,
+            standalonePort: member.port,
+            peerPort: 0
+        )
+    }
+}

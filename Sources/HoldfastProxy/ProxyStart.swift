@@ -1,0 +1,86 @@
+// Finds the members before a proxy starts, and with them a wrong address, certificate or password.
+
+package import ClusterConfig
+package import ClusterStatus
+import Commands
+import HoldfastWire
+import NodeBasics
+import RaftCore
+import Transport
+
+package enum ProxyStart {
+    /// Returns the members and the cluster's id, from any port of the first seed that answers.
+    package static func discover(_ seeds: [(host: String, port: Int)], _ access: ProxyAccess)
+        async throws(ProbeError) -> (nodes: [NodeConfiguration], cluster: String?)
+    {
+        let members = seeds.map { NodeConfiguration(Pulse.Member(id: 0, host: $0, port: $1)) }
+        let pulse = try await firstPulse(of: members, access) { !$0.members.isEmpty }
+        if let pulse { return (pulse.members.map { NodeConfiguration($0) }, pulse.cluster) }
+        do {
+            let known = try await KnownCluster(seeds: seeds, using: access.encryption)
+            return (known.nodes, known.id?.text)
+        } catch {
+            throw ProbeError(
+                "this release lists its members only for a monitor; use --config (\(error))",
+                cause: error.cause
+            )
+        }
+    }
+
+    /// Throws unless a standalone port answers for this cluster, and accepts the login.
+    package static func check(
+        _ nodes: [NodeConfiguration],
+        of cluster: String?,
+        _ access: ProxyAccess
+    )
+        async throws(ProbeError)
+    {
+        let ports = nodes.map {
+            NodeConfiguration(
+                .init(id: $0.number, host: $0.host, port: $0.standalonePort),
+                like: $0
+            )
+        }
+        let pulse = try await firstPulse(of: ports, access) { _ in true }
+        guard let pulse, let cluster, pulse.cluster != cluster else { return }
+        throw ProbeError(
+            "the nodes belong to cluster \(pulse.cluster), not to \(cluster): "
+                + "check their addresses",
+            cause: .otherCluster
+        )
+    }
+
+    /// Returns `nil` if the node that answers runs an older release.
+    private static func firstPulse(
+        of nodes: [NodeConfiguration],
+        _ access: ProxyAccess,
+        where isUseful: (Pulse) -> Bool
+    ) async throws(ProbeError) -> Pulse? {
+        var problems: [ProbeError] = []
+        for node in nodes {
+            let connection = ProbeConnection(
+                to: node,
+                using: access.encryption,
+                timeout: .seconds(2)
+            )
+            defer { connection.close() }
+            do throws(ProbeError) {
+                if let (name, password) = access.login,
+                    let error = try await connection.send(["AUTH", name, password]).asError
+                {
+                    throw ProbeError(error)
+                }
+                let reply = try await connection.send(["HOLDFAST", "PULSE"])
+                if reply.asError?.lacksPulse == true { return nil }
+                if let pulse = Pulse(reply), isUseful(pulse) { return pulse }
+                throw reply.asError.map(ProbeError.init) ?? ProbeError("is no member yet")
+            } catch {
+                let (address, text) = ("\(node.host):\(node.clusterPort)", "\(error)")
+                let named = text.hasPrefix(address) ? text : "\(address): \(text)"
+                problems.append(ProbeError(named, cause: error.cause))
+            }
+        }
+        throw problems.first { $0.cause != nil }
+            ?? ProbeError(problems.map(\.description).joined(separator: "; "))
+    }
+}

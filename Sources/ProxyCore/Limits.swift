@@ -1,0 +1,48 @@
+// Limits of the proxy, with their reasons. Times are in ticks, which stop while it is paused.
+
+import HoldfastWire
+
+package enum ProxyLimits {
+    package static let tickMilliseconds = 50
+    /// After this time a client may have given its request up; as at a node with default timing.
+    static let patienceTicks = 5
+    /// How long a request may wait without progress: twice a node's default `timing.parking`.
+    static let requestTicks = 200
+    /// A request that breaks every link must not do so forever.
+    static let sendingsMax = 4
+
+    /// How often the nodes are asked, and how often while a request or a node is that late.
+    static let pulseTicks = 20
+    static let quickPulseTicks = 2
+    /// A silent node is left before its groups have new leaders, at about 500 ms.
+    static let silentTicks = 6
+    /// After a partition, TCP may take minutes to resend, so a silent node gets a new connection.
+    static let redialTicks = 40
+    /// The least time between two such connections: a wrong password must not flood the nodes.
+    static let redialPauseTicks = 10
+    /// How long writes go without numbers after the cluster has refused one.
+    static let unnumberedTicks = 200
+
+    /// With replies after 2 ms, so many links carry more requests than one thread can pass on.
+    package static let links = 128
+    /// How many stalled ones are replaced at a time. Each costs a TLS handshake.
+    static let extraLinksPerTick = 16
+    /// Idle links count toward the nodes' `limits.clients`.
+    static let idleLinkTicks = 1_200
+
+    /// As many requests as a node runs at once, and their bytes before the last.
+    static let requestsMax = 128
+    static let requestBytesMax = 4 * 1024 * 1024
+    /// What is read beyond that to see the end of the input: more than a socket's buffers.
+    static let listenedBytesMax = 16 * 1024 * 1024
+    /// A larger reply is passed on as it arrives, and cannot be replaced by another node's.
+    static let replyBytesMax = 1024 * 1024
+    /// Beyond this sum, only one client at a time may read more than `smallBytes`.
+    static let heldBytesMax = 256 * 1024 * 1024
+    static let smallBytes = 16 * 1024
+    /// More watched keys than a node accepts. A client can name one key any number of times.
+    static let watchedBytesMax = 32 * 1024 * 1024
+
+    /// The nodes know their `limits.value-bytes`, and refuse a larger argument themselves.
+    static let requests = RequestLimits(argumentBytesMax: RequestLimits().requestBytesMax)
+}

@@ -1,0 +1,153 @@
+// A connection to a node's standalone port, which serves one client at a time.
+//
+// The proxy's own requests, which log in and restore a client's setup, come first. The client's are
+// sent only after their replies: they must not run as another user, or outside their transaction.
+
+import Commands
+import HoldfastWire
+import NIOCore
+
+final class Link: SocketDelegate {
+    let node: UInt64
+    /// `nil` while the link is idle.
+    private(set) var client: ProxyClient?
+    /// The tick at which it was last lent or returned, or received bytes.
+    private(set) var usedAt = 0
+    /// Whether a client may have changed its login, database or transaction.
+    var isChanged = false
+    /// Whether it may differ from its client's `ClientSetup`: a refused HELLO can have logged in.
+    var isUncertain = false
+    /// The setup that its last client has left.
+    private(set) var keptSetup: [ByteBuffer] = []
+    /// Whether the client has got the start of the current reply.
+    private(set) var isStreaming = false
+    private(set) var socket: (any ProxySocket)?
+
+    private unowned let proxy: Proxy
+    private var isOpen = false
+    private var isCounted = false {
+        didSet { proxy.pool.lentCount += (isCounted ? 1 : 0) - (oldValue ? 1 : 0) }
+    }
+    private var scanner = ReplyScanner()
+    /// The proxy's requests that wait for the connection.
+    private var unsent: [ByteBuffer] = []
+    /// For each of its requests without a reply, whether it restores a client's setup.
+    private var expected = CircularBuffer<Bool>(initialCapacity: 1)
+
+    init(to address: Pulse.Member, _ proxy: Proxy) {
+        (node, self.proxy) = (address.id, proxy)
+        socket = proxy.host.connect(to: address, for: self)
+        logIn()
+    }
+
+    var isReady: Bool { isOpen && expected.isEmpty }
+    var bufferedBytes: Int { scanner.bufferedBytes }
+
+    func lend(to client: ProxyClient, with setup: [ByteBuffer]) {
+        (self.client, isCounted, usedAt) = (client, true, proxy.ticks)
+        guard setup != keptSetup else { return }
+        clear()
+        isChanged = !setup.isEmpty
+        send(setup, isClients: true)
+    }
+
+    /// Call this when the link can serve no other client anymore.
+    func dedicate() { isCounted = false }
+
+    func tick() {
+        guard isCounted, proxy.ticks - usedAt >= ProxyLimits.patienceTicks else { return }
+        if proxy.pool.exemptsStalledLink() { isCounted = false }
+    }
+
+    /// Returns the link to the pool. With `setup`, its client may come back.
+    func release(keeping setup: [ByteBuffer]?) {
+        (client, isCounted, usedAt) = (nil, false, proxy.ticks)
+        socket?.isReading = true
+        if let setup, !isUncertain { keptSetup = setup } else { clear() }
+        proxy.pool.add(self)
+    }
+
+    /// Makes the link like a new one.
+    private func clear() {
+        guard isChanged else { return }
+        (isChanged, isUncertain, keptSetup) = (false, false, [])
+        send([ByteBuffer(staticString: "RESET\r\n")], isClients: false)
+        logIn()
+    }
+
+    private func logIn() {
+        if let login = proxy.loginRequest { send([login], isClients: false) }
+    }
+
+    private func send(_ requests: [ByteBuffer], isClients: Bool) {
+        guard !requests.isEmpty else { return }
+        expected.append(contentsOf: requests.map { _ in isClients })
+        unsent += requests
+        if isOpen { opened() }
+    }
+
+    func drop() {
+        (client, isCounted) = (nil, false)
+        socket.take()?.reset()
+    }
+
+    // MARK: Events
+
+    func opened() {
+        isOpen = true
+        for request in unsent { socket?.write(request) }
+        if unsent.isEmpty { client?.advance() } else { socket?.flush() }
+        unsent = []
+    }
+
+    func received(_ bytes: inout ByteBuffer) {
+        proxy.ranking.received(from: node)
+        usedAt = proxy.ticks
+        let client = client
+        defer { client?.advance() }
+        if let client, client.isSubscriber { return client.pass(bytes) }
+        scanner.feed(&bytes)
+        do {
+            while socket != nil, let reply = try scanner.next() { take(reply) }
+        } catch {
+            return closed(because: "sent an invalid reply")
+        }
+        let limit = proxy.isShortOfMemory ? ProxyLimits.smallBytes : ProxyLimits.replyBytesMax
+        guard isReady, scanner.bufferedBytes > (isStreaming ? 0 : limit), let client = self.client
+        else { return }
+        isStreaming = true
+        client.pass(scanner.takePart())
+    }
+
+    private func take(_ reply: ByteBuffer) {
+        let error = isStreaming ? nil : reply.asError
+        isStreaming = false
+        guard let isClients = expected.popFirst() else {
+            guard let client, client.hasRequestsInFlight else {
+                return closed(because: "replies: \(error?.text ?? "without a request")")
+            }
+            return client.take(reply, error)
+        }
+        guard let error else { return }
+        // The client logs in again, and sees the error itself.
+        if isClients, !error.suitsOtherNode, error.code != "OVERLOADED" { client?.close() }
+        if !isClients, error.isDenial { proxy.refusedLogin(at: node, error) }
+        closed(because: "replies: \(error.text)")
+    }
+
+    func becameWritable() { client?.advance() }
+
+    func closed(because reason: String) {
+        guard let client else { return drop() }
+        client.leaveNode(.brokenLink, reason)
+        client.advance()
+    }
+}
+
+extension ErrorReply {
+    /// Whether the node itself says that it cannot serve. A script can return any error.
+    var suitsOtherNode: Bool {
+        isTooManyClients
+            || code == "UNAVAILABLE" && (effect == .unknown || text.contains("nothing was done"))
+    }
+}

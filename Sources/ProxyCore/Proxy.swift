@@ -1,0 +1,253 @@
+// What the clients of a proxy share: the nodes, the idle links, the numbers of writes, and memory.
+
+import Bytes
+package import Commands
+import HoldfastWire
+import NIOCore
+import Routing
+import StateMachine
+
+package final class Proxy {
+    /// The user as whom each link logs in, before its client does.
+    package var login: (name: String, password: String)?
+    package internal(set) var counts = ProxyCounts()
+    unowned let host: any ProxyHost
+    let reader: RequestReader
+    let pool: LinkPool
+    var ranking: NodeRanking
+    var ticks: Int { ranking.ticks }
+
+    private let clientsMax: Int
+    /// Closed ones stay until the next tick.
+    private var clients: [ProxyClient] = []
+    private var pulseLinks: [PulseLink] = []
+    private var roundTick = -ProxyLimits.pulseTicks
+    /// As of this tick, for the nodes that a client has asked about.
+    private var standings: [UInt64: NodeRanking.Standing] = [:]
+    /// The problems that are in the log, for each node since it was last good.
+    private var reported: [UInt64: Set<String>] = [:]
+
+    private let numbers: ForwardNumbers
+    private var unnumberedUntil = 0
+    private var pauses = PauseWatch(
+        patience: ProxyLimits.patienceTicks,
+        tickMilliseconds: ProxyLimits.tickMilliseconds
+    )
+    /// The client that may read a large request while memory is short.
+    private var largeReader: (client: ProxyClient, since: Int)?
+
+    /// Call `tick` once the host can connect, and then every `ProxyLimits.tickMilliseconds`.
+    package init(
+        members: [Pulse.Member],
+        cluster: String?,
+        clientsMax: Int,
+        links: Int = ProxyLimits.links,
+        secrets: any SessionSecrets,
+        host: any ProxyHost
+    ) {
+        (self.clientsMax, self.host, pool) = (clientsMax, host, LinkPool(limit: links))
+        reader = RequestReader(secrets: secrets, bounds: RequestBounds(valueBytesMax: 1 << 20))
+        ranking = NodeRanking(members, cluster: cluster)
+        numbers = ForwardNumbers(sender: secrets.mintSeed().low)
+    }
+
+    /// Returns the delegate for a client's socket; `nil` if there are too many, and it is closed.
+    package func accept(_ socket: any ProxySocket) -> (any SocketDelegate)? {
+        guard counts.clients < clientsMax else {
+            counts.refusedClients += 1
+            socket.write(ByteBuffer(string: "-\(ErrorReply.tooManyClients.text)\r\n"))
+            socket.close()
+            return nil
+        }
+        counts.clients += 1
+        counts.acceptedClients += 1
+        clients.append(ProxyClient(UInt64(counts.acceptedClients), socket, self))
+        return clients.last
+    }
+
+    package func tick() {
+        checkForPause()
+        ranking.ticks += 1
+        standings.removeAll(keepingCapacity: true)
+        pool.tick()
+        var isWaiting = false
+        for client in clients where client.tick() { isWaiting = true }
+        clients.removeAll(where: \.isClosed)
+        pool.dropIdle {
+            standing(of: $0.node) != .good || ticks - $0.usedAt > ProxyLimits.idleLinkTicks
+        }
+        pool.serveWaiting()
+        let isQuick = isWaiting || ranking.hasDoubt
+        if ticks - roundTick >= (isQuick ? ProxyLimits.quickPulseTicks : ProxyLimits.pulseTicks) {
+            askNodes()
+        }
+    }
+
+    /// Closes all connections.
+    package func stop() {
+        for client in clients { client.close() }
+        pool.dropIdle { _ in true }
+        for link in pulseLinks { link.close() }
+    }
+
+    // MARK: Nodes
+
+    private func askNodes() {
+        ranking.compare(since: roundTick)
+        roundTick = ticks
+        for link in pulseLinks {
+            if ranking[link.node] == nil { link.close() } else { link.ask() }
+        }
+        pulseLinks.removeAll(where: \.isOver)
+        for node in ranking.nodes {
+            reportChange(of: node)
+            guard !pulseLinks.contains(where: { $0.node == node.id }) else { continue }
+            pulseLinks.append(PulseLink(node.address, self))
+        }
+    }
+
+    private func reportChange(of node: NodeRanking.Node) {
+        let name = "node \(node.id) (\(node.address.host):\(node.address.port))"
+        guard let problem = ranking.problem(of: node) else {
+            if reported.removeValue(forKey: node.id) != nil { host.report("using \(name) again") }
+            return
+        }
+        guard node.failure != nil || node.pulse != nil else { return }
+        if reported[node.id, default: []].insert(problem).inserted {
+            host.report("not using \(name): it \(problem)")
+        }
+    }
+
+    var loginRequest: ByteBuffer? {
+        login.map { ByteBuffer(request: .words("AUTH", $0.name, $0.password)) }
+    }
+
+    func refusedLogin(at node: UInt64, _ error: ErrorReply) {
+        pulseLinks.first { $0.node == node }?.refusedLogin(error)
+    }
+
+    func standing(of node: UInt64) -> NodeRanking.Standing {
+        if let known = standings[node] { return known }
+        let standing = ranking.standing(of: node)
+        standings[node] = standing
+        return standing
+    }
+
+    /// For each member, why new links avoid it; `nil` if they do not.
+    package var nodes: [(id: UInt64, problem: String?)] {
+        ranking.nodes.map { ($0.id, ranking.problem(of: $0)) }
+    }
+
+    var problems: [String] {
+        nodes.compactMap { node in node.problem.map { "node \(node.id) \($0)" } }
+    }
+
+    /// Why a request would fail now; `nil` if it would be served.
+    package var unreadyReason: String? {
+        let good = ranking.nodes.filter { ranking.problem(of: $0) == nil }.compactMap(\.pulse)
+        guard !good.isEmpty else { return problems.joined(separator: ", ") }
+        // An older release reports no leader.
+        return good.contains { $0.leader != 0 || $0.cluster.isEmpty } ? nil : "no node has a leader"
+    }
+
+    // MARK: Links
+
+    /// Returns `nil` if no node answers, or the client must wait for its turn.
+    func link(for client: ProxyClient, with setup: [ByteBuffer], avoiding failed: UInt64?) -> Link?
+    {
+        guard pool.admits(client) else { return nil }
+        let candidates = ranking.candidates(avoiding: failed)
+        guard let first = candidates.first else { return nil }
+        let idle = pool.take(to: candidates, with: setup)
+        if idle == nil { counts.openedLinks += 1 }
+        let link = idle ?? Link(to: first, self)
+        link.lend(to: client, with: setup)
+        return link
+    }
+
+    package var idleLinkCount: Int { pool.idle.count }
+
+    // MARK: Writes
+
+    package var isNumbering: Bool { ranking.level.has(.orderedWrites) && ticks >= unnumberedUntil }
+
+    /// Prepares the envelope of a write for an attempt that is sent now.
+    func number(_ write: ProxyRequest, lane: UInt64) {
+        if write.envelope == nil, isNumbering {
+            let id = ForwardID(
+                sender: numbers.sender,
+                number: numbers.open(),
+                oldest: 0,
+                lane: lane
+            )
+            write.envelope = Envelope(id, seededBy: write.needsSeed ? reader.secrets : nil)
+        }
+        write.envelope?.id.oldest = numbers.oldest
+        write.envelope?.isRepeat = write.isInDoubt
+    }
+
+    func closeNumber(of request: ProxyRequest) {
+        if let number = request.envelope.take()?.id.number { numbers.close(number) }
+    }
+
+    /// Call this when the cluster has refused the number of a write.
+    func stopNumbering(_ write: ProxyRequest) {
+        if isNumbering { host.report("the cluster takes no numbers now; writes are not repeated") }
+        unnumberedUntil = ticks + ProxyLimits.unnumberedTicks
+        if !write.isInDoubt { closeNumber(of: write) }
+    }
+
+    /// Doubts all waiting requests if this process has not run for a while.
+    func checkForPause() {
+        guard pauses.hasPaused(before: host.milliseconds, tick: ticks) else { return }
+        for client in clients { client.paused() }
+    }
+
+    var isResuming: Bool { pauses.isResuming(at: ticks) }
+
+    // MARK: Memory
+
+    var isShortOfMemory: Bool { counts.heldBytes > ProxyLimits.heldBytesMax }
+
+    /// Returns whether a client that holds these bytes may read more. If all had to wait, their
+    /// incomplete requests would keep the memory forever. So they take turns, and a client that
+    /// stalls in its turn is closed.
+    func mayRead(_ client: ProxyClient, holding bytes: Int) -> Bool {
+        guard isShortOfMemory, bytes > ProxyLimits.smallBytes else {
+            if largeReader?.client === client { largeReader = nil }
+            return true
+        }
+        guard let (other, since) = largeReader, !other.isClosed else {
+            largeReader = (client, ticks)
+            return true
+        }
+        if ticks - since > ProxyLimits.requestTicks {
+            host.report("closed a client that holds much memory, because all hold too much")
+            other.close()
+        }
+        return other === client
+    }
+}
+
+/// What a proxy has done since its start.
+package struct ProxyCounts: Sendable {
+    /// Why a client has left its node.
+    package enum Move: String, CaseIterable, Sendable {
+        case brokenLink = "broken"
+        case unavailable, silent, unready, timeout
+    }
+
+    package var clients = 0
+    package var heldBytes = 0
+    package var acceptedClients = 0
+    package var refusedClients = 0
+    package var openedLinks = 0
+    package var requests = 0
+    package var repeats = 0
+    /// Requests that the proxy has given up.
+    package var failures = 0
+    package var unknownOutcomes = 0
+    /// Times that a client has got no reply for `patienceTicks`.
+    package var pauses = 0
+    package var moves: [Move: Int] = [:]
+}

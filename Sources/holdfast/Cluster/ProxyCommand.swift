@@ -1,0 +1,173 @@
+// Implements `holdfast proxy`: its options, its start, and the reload of its files.
+
+import ArgumentParser
+import Bytes
+import ClusterConfig
+import ClusterStatus
+import Glibc
+import HoldfastClient
+import HoldfastProxy
+import NodeBasics
+import Sealing
+import Transport
+import UnixSignals
+
+struct ProxyCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "proxy",
+        abstract:
+            "Gives Redis clients on this machine one address that outlives the loss of a node.",
+        discussion: """
+            Run it beside the application. It does the TLS, and repeats requests at another node; \
+            each write takes effect once. The clients' logins pass through. It reads its \
+            certificate authority and password again when they change, and at SIGHUP.
+
+            Exit codes: 0 stopped as requested, 64 wrong arguments, 69 no node answers or the \
+            address is in use, 78 a wrong certificate, password or cluster.
+            """
+    )
+
+    @OptionGroup var cluster: ClusterOptions
+
+    @Option(
+        help: "A loopback HOST:PORT, or the path of a Unix socket, which gets mode 0660.",
+        transform: { try ListenAddress($0) }
+    )
+    var listen = ListenAddress.loopback(host: "127.0.0.1", port: 6379)
+
+    @Option(
+        help: "A loopback HOST:PORT for /metrics, /healthz and /readyz.",
+        transform: { try ListenAddress($0) }
+    )
+    var http: ListenAddress?
+
+    @Flag(help: "Allow --user on a TCP port, where it serves every process of this machine.")
+    var shareLogin = false
+
+    @Flag(help: "Print one JSON object instead of text, when the proxy listens.")
+    var json = false
+
+    /// How long the start waits for a node, which may be starting too.
+    private static let startTimeout = Duration.seconds(10)
+    private static let reloadInterval = Duration.seconds(2)
+
+    func validate() throws {
+        guard case .loopback = listen, cluster.login.name != nil, !shareLogin else { return }
+        throw ValidationError(
+            "with --user or HOLDFAST_USER, every process of this machine would be logged in. Let "
+                + "the application log in itself, --listen on a Unix socket, or add --share-login"
+        )
+    }
+
+    func run() async throws {
+        signal(SIGPIPE, SIG_IGN)
+        signal(SIGHUP, SIG_IGN)
+        let configuration = cluster.nodes.isEmpty ? cluster.load() : nil
+        let files = ProxyFiles(cluster, configuration)
+        let access: ProxyAccess
+        do { access = try files.read() } catch { fail(.configuration(error.description)) }
+        let (nodes, id) = await findNodes(configuration, access)
+        let signals = await UnixSignalsSequence(trapping: .sighup, .sigint, .sigterm)
+        let server = ProxyServer(nodes: nodes, cluster: id, access, log: reportError)
+        do {
+            var status: ListenAddress?
+            if let http { status = try await server.serveStatus(at: http) }
+            let address = try await server.serveClients(at: listen)
+            printOutput(
+                ["listen": .text("\(address)"), "http": .text(status?.description)],
+                if: json,
+                else: "The proxy listens on \(address), for \(nodes.count) nodes."
+            )
+        } catch {
+            fail(.unavailable(error.description))
+        }
+        Task { await reloadAtChanges(files, server) }
+        for await signal in signals {
+            guard signal == .sighup else { return await server.stop() }
+            reload(files, server)
+        }
+    }
+
+    private func findNodes(_ configuration: ClusterConfiguration?, _ access: ProxyAccess) async -> (
+        [NodeConfiguration], String?
+    ) {
+        let (end, notice) = (ContinuousClock.now + Self.startTimeout, startWaitingNotice())
+        defer { notice.cancel() }
+        while true {
+            do throws(ProbeError) {
+                var found = (configuration?.nodes ?? [], configuration?.cluster.text)
+                if configuration == nil {
+                    found = try await ProxyStart.discover(
+                        cluster.nodes.map { ($0.host, $0.port) },
+                        access
+                    )
+                }
+                try await ProxyStart.check(found.0, of: found.1, access)
+                return found
+            } catch {
+                switch error.cause {
+                case .login, .role: fail(.configuration("\(error) Check --user and the password"))
+                case .distrust:
+                    fail(.configuration("\(error). --ca needs the output of 'holdfast certs ca'"))
+                case .otherCluster: fail(.configuration("\(error)"))
+                case nil: if .now > end { fail(.unavailable("no node answers: \(error)")) }
+                }
+            }
+            // It is never cancelled.
+            try? await Task.sleep(for: .milliseconds(250))
+        }
+    }
+
+    /// Polls, because containers get new secrets without a signal.
+    private func reloadAtChanges(_ files: ProxyFiles, _ server: ProxyServer) async {
+        var contents = files.contents
+        while (try? await Task.sleep(for: Self.reloadInterval)) != nil {
+            let new = files.contents
+            if new != contents { reload(files, server) }
+            contents = new
+        }
+    }
+
+    private func reload(_ files: ProxyFiles, _ server: ProxyServer) {
+        do {
+            server.use(try files.read())
+            reportError("reloaded the certificate authority and the password")
+        } catch {
+            reportError("keeping the previous certificate authority and password: \(error)")
+        }
+    }
+}
+
+/// The files from which a proxy gets its `ProxyAccess`. It never logs in with the cluster's keys.
+private struct ProxyFiles: Sendable {
+    private let configuration: ClusterConfiguration?
+    private let authority: String?
+    private let passwordFile: String?
+    private let login: (name: String, password: String)?
+
+    private static let bytesMax = 1024 * 1024
+
+    init(_ options: ClusterOptions, _ configuration: ClusterConfiguration?) {
+        (self.configuration, authority) = (configuration, options.ca)
+        (passwordFile, login) = (options.login.passwordFile, options.login.credentials)
+    }
+
+    var contents: [String?] {
+        [authority, passwordFile].map {
+            $0.flatMap { try? FileText.read($0, bytesMax: Self.bytesMax) }
+        }
+    }
+
+    func read() throws(ProbeError) -> ProxyAccess {
+        var login = login
+        if let passwordFile {
+            let password = HoldfastClient.Credentials.firstLine(of: contents[1] ?? "")
+            guard !password.isEmpty else { throw ProbeError("\(passwordFile) has no password") }
+            login?.password = password
+        }
+        var encryption = Encryption(trusting: authority, as: login)
+        if let configuration, authority == nil { encryption = Encryption(configuration, as: login) }
+        if let problem = encryption.problem, authority != nil { throw ProbeError("\(problem)") }
+        return ProxyAccess(encryption, login: login)
+    }
+}

@@ -1,0 +1,247 @@
+// Tests what the proxy sends to which node, and what its clients get.
+
+import Bytes
+import Commands
+import Testing
+
+@testable import ProxyCore
+
+@Suite("The proxy")
+struct ProxyTests {
+    private let bench = ProxyBench()
+
+    @Test(
+        "after a broken link the writes go to another node with their numbers, before a later read"
+    )
+    func repeats() {
+        let client = bench.client(sending: "INCR a\r\nINCR a\r\nINCR a\r\nGET a\r\n")
+        #expect(bench.link.requests() == ["#0 INCR a", "#1 INCR a", "#2 INCR a"])
+        bench.link.receive(":1\r\n-UNAVAILABLE no leader; nothing was done\r\n")
+        bench.tick()
+        #expect(bench.links.count == 2 && bench.link.node != 1 && bench.links[0].wasReset)
+        #expect(bench.link.requests() == ["#1 INCR a", "#2! INCR a"])
+        bench.link.receive(":2\r\n:3\r\n")
+        #expect(bench.link.requests() == ["GET a"] && client.text() == ":1\r\n:2\r\n:3\r\n")
+    }
+
+    @Test("below level 6 a write goes alone, and is repeated only if it has certainly not run")
+    func olderLevel() {
+        let bench = ProxyBench(level: .fifth)
+        let client = bench.client(sending: "SET a 1\r\nSET a 2\r\n")
+        #expect(bench.link.requests() == ["SET a 1"])
+        bench.link.receive("-UNAVAILABLE no leader; nothing was done\r\n")
+        bench.tick()
+        #expect(bench.link.requests() == ["SET a 1"])
+        bench.link.breaks()
+        bench.tick()
+        #expect(client.text().contains("the outcome is unknown"))
+        #expect(bench.link.requests() == ["SET a 2"])
+    }
+
+    @Test("a write goes without a number after the cluster has refused one")
+    func refusedNumber() {
+        _ = bench.client(sending: "SET a 1\r\n")
+        bench.link.receive(
+            "-UNAVAILABLE the cluster cannot number this write; nothing was done\r\n"
+        )
+        bench.tick()
+        #expect(bench.link.requests() == ["SET a 1"] && !bench.proxy.isNumbering)
+    }
+
+    @Test("a write that is sent behind EXEC is no part of the transaction")
+    func afterTransaction() {
+        _ = bench.client(sending: "MULTI\r\nINCR a\r\nEXEC\r\nINCR b\r\n")
+        for reply in ["+OK\r\n", "+QUEUED\r\n", "*1\r\n:1\r\n"] { bench.link.receive(reply) }
+        #expect(bench.link.requests() == ["MULTI", "INCR a", "#0 EXEC", "#1 INCR b"])
+    }
+
+    @Test("a node that refuses the proxy's login gets no link for each tick")
+    func refusedLogin() {
+        bench.proxy.login = ("web", "old")
+        let client = bench.client(sending: "GET a\r\n")
+        for _ in 0..<ProxyLimits.redialPauseTicks - 2 {
+            bench.link.receive("-WRONGPASS invalid\r\n")
+            bench.tick()
+        }
+        #expect(bench.links.count == 3 && client.text() == "")
+        #expect(bench.proxy.unreadyReason?.contains("WRONGPASS") == true)
+    }
+
+    @Test("a client that does not read stops keeping the numbers of all others open")
+    func unreadReplies() {
+        let client = bench.client(sending: "GETDEL a\r\n")
+        client.isWritable = false
+        bench.tick(ProxyLimits.requestTicks)
+        bench.link.breaks()
+        client.isWritable = true
+        bench.tick()
+        #expect(client.text().contains("the outcome is unknown") && bench.links.count == 1)
+    }
+
+    @Test("a pipeline that makes progress sends signs of life, and outlasts any number of breaks")
+    func progress() {
+        let client = bench.client(sending: String(repeating: "SET a 1\r\n", count: 10))
+        for _ in 0..<9 {
+            _ = bench.link.requests()
+            bench.tick()
+            bench.link.receive("+OK\r\n")
+            bench.tick()
+            #expect(bench.link.text().hasSuffix("\r\n"))
+            bench.link.breaks()
+            bench.tick()
+        }
+        #expect(client.text() == String(repeating: "+OK\r\n", count: 9))
+        #expect(bench.link.requests() == ["#9! SET a 1"])
+    }
+
+    @Test("a request that breaks every link is given up")
+    func poison() {
+        let client = bench.client(sending: "GET a\r\n")
+        for _ in 0..<ProxyLimits.sendingsMax {
+            #expect(client.text() == "" && bench.link.requests() == ["GET a"])
+            bench.link.breaks()
+            bench.tick()
+        }
+        #expect(client.text().contains("nothing was done") && client.delegate != nil)
+    }
+
+    @Test("a paused proxy sends no write whose client has gone", arguments: [true, false])
+    func pause(hasGone: Bool) {
+        bench.milliseconds += 5_000
+        let client = bench.client(sending: "SET a 1\r\n")
+        #expect(bench.link.requests() == [])
+        if hasGone { client.delegate?.inputEnded() }
+        bench.tick(2)
+        #expect(bench.link.requests() == (hasGone ? [] : ["#0 SET a 1"]))
+        // It may still give up while the write waits at the node.
+        client.delegate?.inputEnded()
+        #expect(bench.link.wasReset != hasGone)
+        #expect(client.text().contains(hasGone ? "nothing was done" : "the outcome is unknown"))
+    }
+
+    @Test("a silent node is left only while another answers")
+    func silence() {
+        let all = bench.pulses
+        _ = bench.client(sending: "GET a\r\n")
+        bench.pulses = [:]
+        bench.tick(30)
+        #expect(bench.links.count == 1)
+        bench.pulses[2] = all[2]
+        bench.tick(2)
+        #expect(bench.link.node == 2 && bench.link.requests() == ["GET a"])
+    }
+
+    @Test("a node is left if it is not ready, or a majority has a newer leader", arguments: 0..<3)
+    func standing(change: Int) {
+        _ = bench.client(sending: "GET a\r\n")
+        if change == 0 { bench.pulses[1]?.isReady = false }
+        if change > 0 { bench.pulses[2]?.term = 2 }
+        if change == 1 { bench.pulses[3]?.term = 2 }
+        bench.tick(6)
+        #expect((bench.link.node == 1) == (change == 2))
+    }
+
+    @Test("the proxy follows the members, and uses no node of another cluster")
+    func members() {
+        bench.pulses[1]?.members = [2, 3, 4].map { .init(id: $0, host: "node", port: 1) }
+        bench.pulses[3]?.cluster = "other"
+        bench.pulses[4] = bench.pulses[2]
+        bench.pulses[4]?.node = 4
+        bench.tick(2 * ProxyLimits.pulseTicks)
+        #expect(bench.proxy.nodes.filter { $0.problem == nil }.map(\.id) == [2, 4])
+    }
+
+    @Test(
+        "a new link gets the setup, and a lost WATCH fails only an unsent EXEC",
+        arguments: [true, false]
+    )
+    func setup(isSent: Bool) {
+        let lines = ["AUTH u p", "SELECT 2", "WATCH a", "MULTI", "INCR a"]
+        let client = bench.client()
+        for line in lines + ["EXEC"].prefix(isSent ? 1 : 0) {
+            client.receive(line + "\r\n")
+            if line != "EXEC" { bench.link.receive("+OK\r\n") }
+        }
+        _ = client.text()
+        bench.link.breaks()
+        bench.tick()
+        guard isSent else {
+            client.receive("EXEC\r\n")
+            return #expect(client.text() == "*-1\r\n")
+        }
+        #expect(bench.link.requests() == lines)
+        bench.link.receive(String(repeating: "+OK\r\n", count: lines.count))
+        #expect(bench.link.requests() == ["#0! EXEC"] && client.text() == "")
+    }
+
+    @Test("without nodes a request fails in time, and nothing runs outside its transaction")
+    func outage() {
+        let client = bench.client(sending: "MULTI\r\n")
+        bench.tick(ProxyLimits.requestTicks)
+        client.receive("SET a 1\r\n")
+        #expect(client.text() == "")
+        bench.tick()
+        #expect(client.text().hasPrefix("-UNAVAILABLE") && client.delegate == nil)
+        #expect(bench.links.flatMap { $0.requests() } == ["MULTI"])
+    }
+
+    @Test("clients share few links, and never get another's login")
+    func sharing() {
+        let bench = ProxyBench(links: 1)
+        let (first, second) = (
+            bench.client(sending: "AUTH a p\r\n"), bench.client(sending: "GET b\r\n")
+        )
+        #expect(bench.link.requests() == ["AUTH a p"])
+        bench.link.receive("+OK\r\n")
+        #expect(bench.link.requests() == ["RESET"])
+        bench.link.receive("+RESET\r\n")
+        #expect(bench.link.requests() == ["GET b"])
+        // The second client's request stalls, so the first gets a link of its own.
+        first.receive("GET a\r\n")
+        bench.tick(ProxyLimits.patienceTicks)
+        #expect(bench.links.count == 2 && bench.link.requests() == ["AUTH a p"])
+        #expect(first.text() == "+OK\r\n" && second.text() == "")
+    }
+
+    @Test("a client that floods or does not read is not read, and one beyond the limit is refused")
+    func bounds() {
+        let client = bench.client(sending: String(repeating: "GET a\r\n", count: 1_000))
+        #expect(bench.link.requests().count == ProxyLimits.requestsMax && !client.isReading)
+        client.isWritable = false
+        bench.link.receive("$-1\r\n")
+        #expect(bench.link.requests() == [] && !bench.link.isReading)
+        let others = (0..<100).map { _ in bench.client() }
+        #expect(
+            others.map { $0.text() }.filter { !$0.isEmpty } == [
+                "-ERR max number of clients reached\r\n"
+            ]
+        )
+    }
+
+    @Test("when memory is short, large requests take turns, and one that stalls is closed")
+    func memory() {
+        let start =
+            "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n" + String(repeating: "x", count: 50_000)
+        bench.proxy.counts.heldBytes += ProxyLimits.heldBytesMax
+        let clients = [start, start, "GET a\r\n"].map(bench.client)
+        #expect(clients.map(\.isReading) == [true, false, true])
+        bench.tick(ProxyLimits.requestTicks + 2)
+        #expect(clients[0].delegate == nil && clients[1].isReading)
+    }
+
+    @Test("a client is closed with its link if it has a part of a reply, or is a subscriber")
+    func visibleBreaks() {
+        let size = ProxyLimits.replyBytesMax
+        let replies = [
+            "GET a": "$\(2 * size)\r\n" + String(repeating: "x", count: size),
+            "SUBSCRIBE a": "*3\r\n",
+        ]
+        for (request, reply) in replies {
+            let client = bench.client(sending: request + "\r\n")
+            bench.link.receive(reply)
+            #expect(client.text() == reply)
+            bench.link.breaks()
+            #expect(client.delegate == nil)
+        }
+    }
+}
