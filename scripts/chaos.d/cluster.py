@@ -76,6 +76,8 @@ class Cluster:
         self.library = None
         # Seconds that each client waits between two uses of an object.
         self.client_pause = 0.0
+        # The clients without HoldfastClient connect to these, if there are any.
+        self.proxy_ports = ()
 
     def write_config(self, nodes, name="cluster.yaml", cluster="7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a0cc"):
         lines = [

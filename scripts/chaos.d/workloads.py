@@ -349,6 +349,8 @@ class Client(threading.Thread):
 
     def connect(self, host=None, port=None):
         self.disconnect()
+        if not host and (ports := self.cluster.proxy_ports):
+            host, port = "127.0.0.1", self.chance.choice(ports)
         host = host or self.chance.choice(self.cluster.members).host
         port = port or self.chance.choice([CLUSTER_PORT, STANDALONE_PORT])
         self.connection = Connection(port, host, TIMEOUT)

@@ -46,19 +46,23 @@ def python(module: str) -> Start:
 
 def php(file: str) -> Start:
     return lambda site: site.run(
-        "php", "-dlog_errors=1", "-derror_log=errors.log", "-q", "-S", f"127.0.0.1:{site.port}", APPS / file,
-        env=os.environ | {"PHP_CLI_SERVER_WORKERS": str(USERS)},
+        "php", "-dopcache.enable_cli=1", "-dlog_errors=1", "-derror_log=errors.log", "-q", "-S", f"127.0.0.1:{site.port}",
+        APPS / file, env=os.environ | {"PHP_CLI_SERVER_WORKERS": str(USERS)},
     )
 
 
 def ruby(file: str) -> Start:
-    def start(site: Site) -> contextlib.AbstractContextManager[object]:
-        version = subprocess.run(["ruby", "-rredis", "-e", "print Redis::VERSION"], capture_output=True, check=False).stdout
-        if version.startswith(b"4."):
-            (site.folder / "settings").write_text(guide.patched(site.settings, "With redis-rb 4"))
-        return site.run("puma", "--bind", f"tcp://127.0.0.1:{site.port}", "--threads", USERS, APPS / file)
+    return lambda site: site.run("puma", "--bind", f"tcp://127.0.0.1:{site.port}", "--threads", USERS, APPS / file)
 
-    return start
+
+def mediawiki(site: Site) -> contextlib.AbstractContextManager[object]:
+    options = f"--dbtype sqlite --dbpath {site.folder} --dbname wiki --confpath {site.folder} --pass only-for-this-test"
+    command = ["php", "/usr/share/mediawiki/maintenance/install.php", "--server", f"http://127.0.0.1:{site.port}"]
+    done = subprocess.run([*command, *options.split(), "Wiki", "Alice"], capture_output=True, check=False)
+    expect(done.returncode == 0, f"MediaWiki's installer: {(done.stdout + done.stderr)[-500:]!r}")
+    with (site.folder / "LocalSettings.php").open("a") as file:
+        file.write(f"{site.settings}$wgPingback = false; $wgCacheDirectory = '{site.folder}/cache';\n")
+    return php("mediawiki.php")(site)
 
 
 def express(site: Site) -> contextlib.AbstractContextManager[object]:
@@ -102,7 +106,7 @@ class Application:
     start: Start
     # The first block of code under each of these headings is part of the settings.
     headings: list[str]
-    page: str = "middlewares"
+    page: str = "guides/middlewares"
     # The heading above the rule, if it is not the last of `headings`.
     rule_heading: str = ""
     user: type[User] = User
@@ -112,7 +116,7 @@ class Application:
 
     def settings(self) -> str:
         blocks = [guide.code(heading, self.page) for heading in self.headings]
-        blocks += [guide.code(heading, "log-out-everywhere") for heading in self.recipe]
+        blocks += [guide.code(heading, "guides/log-out-everywhere") for heading in self.recipe]
         return with_our_ports("".join(blocks))
 
     def rule(self) -> list[str]:
@@ -121,7 +125,8 @@ class Application:
 
 APPLICATIONS = {
     "django": Application(python("django_app"), ["Django"], recipe=("Python", "Django")),
-    "django-redis": Application(python("django_app"), ["Sentinel"], page="failover", rule_heading="Django"),
+    "django-redis": Application(python("django_app"), ["django-redis"], rule_heading="Django"),
+    "django-sentinel": Application(python("django_app"), ["Sentinel"], page="reference/sentinel", rule_heading="Django"),
     "flask": Application(python("flask_app"), ["Flask-Session"], recipe=("Python", "Flask")),
     "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"], recipe=("Python", "Flask")),
     "pyramid": Application(python("pyramid_app"), ["Pyramid"]),
@@ -138,4 +143,5 @@ APPLICATIONS = {
     "express": Application(express, ["express-session"], recipe=("Express",)),
     "oauth2-proxy": Application(oauth2_proxy, ["oauth2-proxy"], user=ProxyUser, has_lock=True),
     "gitea": Application(gitea, ["Gitea"], user=GiteaUser),
+    "mediawiki": Application(mediawiki, ["MediaWiki"]),
 }

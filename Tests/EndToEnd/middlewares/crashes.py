@@ -1,21 +1,23 @@
-"""Kills and freezes nodes while users send requests, and counts logouts, lost updates and undone logouts."""
+"""Injects faults into nodes while users send requests, and counts failed requests, logouts, lost updates and undone logouts."""
 import concurrent.futures
 import copy
 import dataclasses
+import itertools
 import threading
 import time
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 
-from harness import Failed, expect, say, wait_until
+from harness import Failed, say, wait_until
 from stores import Cluster
 from users import LoggedOut, User, is_valid
 
 PAUSE_SECONDS = 0.1
 DOWN_SECONDS = 2
-FROZEN_SECONDS = 10
-# Twice the time that haproxy needs to leave a frozen node. Slower checks log users out, but too rarely to show here.
-DETECTION_SECONDS = 3
-# Lets haproxy and the leaders return to a restarted node, so that the next kill finds connections everywhere.
+FAULT_SECONDS = 6
+# Lets the proxy and the leaders return to a restarted node, so that the next fault finds connections there.
 RETURN_SECONDS = 3
+Fault = Callable[[str], AbstractContextManager[None]]
 
 
 @dataclasses.dataclass
@@ -50,7 +52,8 @@ class Tally:
             except LoggedOut:
                 self.logouts += 1
                 return
-            except Failed:
+            except Failed as error:
+                say(f"  a request has failed: {str(error).splitlines()[0]}")
                 self.failed += 1
 
     def leave(self) -> None:
@@ -67,7 +70,7 @@ def wait_until_all_are_served(tallies: list[Tally], problem: str) -> None:
     wait_until(lambda: all(tally.logouts or tally.served >= goal for tally, goal in goals), problem)
 
 
-def crash(cluster: Cluster, nodes: list[str], frozen: list[str], users: dict[str, list[User]]) -> dict[str, dict[str, int]]:
+def crash(cluster: Cluster, nodes: list[str], sick: list[str], users: dict[str, list[User]]) -> dict[str, dict[str, int]]:
     """Returns the totals of each application. Its users must be logged in."""
     tallies = {name: [Tally(user) for user in users[name]] for name in users}
     everybody = [tally for group in tallies.values() for tally in group]
@@ -84,17 +87,16 @@ def crash(cluster: Cluster, nodes: list[str], frozen: list[str], users: dict[str
                 cluster.restart(node)
                 cluster.recover(node)
                 time.sleep(RETURN_SECONDS)
-            for node in frozen:
-                say(f"  freezing {node}{', the master' * (node == cluster.master())}, under {', '.join(users)}")
-                with cluster.frozen(node):
+            faults: dict[str, Fault] = {"freezing": cluster.frozen, "cutting off": cluster.cut_off, "slowing": cluster.slowed}
+            for node, (what, fault) in itertools.product(sick, faults.items()):
+                say(f"  {what} {node}{', the master' * (node == cluster.master())}, under {', '.join(users)}")
+                with fault(node):
                     for tally in everybody[::2]:
                         tally.is_leaving = True
-                    time.sleep(DETECTION_SECONDS)
-                    expect(cluster.is_down_in_haproxy(node), f"haproxy still uses {node} after {DETECTION_SECONDS} s")
-                    time.sleep(FROZEN_SECONDS - DETECTION_SECONDS)
+                    time.sleep(FAULT_SECONDS)
                 cluster.recover(node)
                 time.sleep(RETURN_SECONDS)
-                wait_until_all_are_served(everybody, f"some users are not served after the freeze of {node}")
+                wait_until_all_are_served(everybody, f"some users are not served after {what} {node}")
             wait_until_all_are_served(everybody, "some users are not served after the last restart")
         finally:
             stop.set()

@@ -2,11 +2,11 @@
 import re
 import shlex
 
-from harness import ROOT, Failed, expect
+from harness import ROOT, Failed
 
 
-def page(name: str = "middlewares") -> str:
-    return (ROOT / f"docs/guides/{name}.md").read_text()
+def page(name: str = "guides/middlewares") -> str:
+    return (ROOT / f"docs/{name}.md").read_text()
 
 
 def under(heading: str, pattern: str, text: str) -> str:
@@ -17,16 +17,8 @@ def under(heading: str, pattern: str, text: str) -> str:
     return match[1]
 
 
-def code(heading: str, name: str = "middlewares") -> str:
+def code(heading: str, name: str = "guides/middlewares") -> str:
     return under(heading, r"^```\w*\n(.*?)^```", page(name))
-
-
-def patched(settings: str, heading: str) -> str:
-    """Applies the diff under the heading, in which each removed line is followed by its replacement."""
-    for old, new in re.findall(r"(?m)^-(.*)\n\+(.*)", code(heading)):
-        expect(old in settings, f"the diff under '{heading}' removes a line that the settings lack: {old}")
-        settings = settings.replace(old, new)
-    return settings
 
 
 def rule(heading: str) -> list[str]:

@@ -113,7 +113,10 @@ class Run:
         application, user = APPLICATIONS[name], new_user(name, "alice")
         site = Site(self.options.tools, self.folder(name, store), user.port)
         site.folder.mkdir()
-        (site.folder / "settings").write_text(application.settings())
+        settings = application.settings()
+        if cluster:
+            settings = settings.replace("redis://mymaster", f"redis://web:{cluster.password}@mymaster")
+        (site.folder / "settings").write_text(settings)
         stack.enter_context(application.start(site))
         prefixes = [b""]
         if cluster:
@@ -186,11 +189,13 @@ class Run:
         if not users:
             return
         nodes = [cluster.master()] if self.options.short else list(stores.NODES)
-        frozen = [] if self.options.short else nodes
+        sick = [] if self.options.short else nodes
         # A failure here ends the run: a node may be down.
-        for name, totals in crash(cluster, nodes, frozen, users).items():
-            self.results[name] |= {"users": USERS, "kills": len(nodes), "freezes": len(frozen), **totals}
+        for name, totals in crash(cluster, nodes, sick, users).items():
+            self.results[name] |= {"users": USERS, "kills": len(nodes), "freezes": len(sick), **totals}
             with self.step("crashes", name):
+                # Only the proxy repeats requests.
+                expect(not totals["failed"] or name == "django-sentinel", f"{totals['failed']} requests have failed")
                 expect(not totals["logouts"], f"{totals['logouts']} of {USERS} users are logged out")
                 expect(not totals["lost_updates"], f"{totals['lost_updates']} acknowledged updates are lost")
                 expect(not totals["revived"], f"{totals['revived']} logouts are undone")
@@ -209,15 +214,17 @@ class Run:
 
     def on_spread(self, cluster: stores.Cluster) -> None:
         self.replay(cluster)
-        for name in self.passing(APPLICATIONS):
-            with self.step("on a spread database", name), contextlib.ExitStack() as stack:
-                self.start_and_check(name, "spread", stack, cluster)
-                self.record(name, "spread", "yes")
-                self.race(cluster, "spread", [name], kills_leader=False)
+        with cluster.proxy():
+            for name in self.passing(APPLICATIONS):
+                with self.step("on a spread database", name), contextlib.ExitStack() as stack:
+                    self.start_and_check(name, "spread", stack, cluster)
+                    self.record(name, "spread", "yes")
+                    self.race(cluster, "spread", [name], kills_leader=False)
 
     @contextlib.contextmanager
     def cluster(self, is_spread: bool) -> Iterator[stores.Cluster]:
-        cluster = stores.Cluster(self.options.binaries, self.work / ("spread" if is_spread else "together"), is_spread)
+        folder = self.work / ("spread" if is_spread else "together")
+        cluster = stores.Cluster(self.options.binaries, folder, is_spread, self.options.own_network)
         with cluster.running():
             yield cluster
 
@@ -231,8 +238,9 @@ class Run:
                 # First: the applications would cause key events that the redis-server lacks.
                 if "replay" in phases:
                     self.replay(cluster)
-                for start in range(0, len(names), BATCH):
-                    self.on_holdfast(cluster, names[start : start + BATCH])
+                with cluster.proxy():
+                    for start in range(0, len(names), BATCH):
+                        self.on_holdfast(cluster, names[start : start + BATCH])
         if "spread" in phases:
             with self.cluster(is_spread=True) as cluster:
                 self.on_spread(cluster)
@@ -246,8 +254,8 @@ def describe(result: dict[str, Any]) -> str:
         lines.append(f"replayed: {result['replies']} replies match")
     if "kills" in result:
         lines.append(
-            "kills {kills}, freezes {freezes}, requests served {served}, failed {failed}, logouts {logouts}, "
-            "lost updates {lost_updates}, undone logouts {revived}".format(**result)
+            "kills {kills}, freezes, cuts and slow spells {freezes} each, requests served {served}, failed {failed}, "
+            "logouts {logouts}, lost updates {lost_updates}, undone logouts {revived}".format(**result)
         )
     lines.append(", ".join(f"{column}: {found}" for column, found in result.get("table", {}).items()))
     return "; ".join(filter(None, lines))
@@ -261,6 +269,7 @@ def main() -> int:
     parser.add_argument("--skip", action="append", default=[])
     parser.add_argument("--phases", nargs="+", choices=PHASES, required=True)
     parser.add_argument("--short", action="store_true")
+    parser.add_argument("--own-network", action="store_true")
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
     # Stops the servers on these signals too.

@@ -3,11 +3,12 @@ import contextlib
 import http.client
 import json
 import pathlib
-import re
+import threading
+import time
 from collections.abc import Iterator
 from typing import Any
 
-from harness import ROOT, Nodes, running, sample_configuration, say, wait_until, with_our_ports
+from harness import Nodes, running, sample_configuration, say, wait_until
 from resp import Reply, TypedConnection
 
 ADDRESS, REFERENCE, SENTINEL = 16379, 16380, 17501
@@ -38,18 +39,12 @@ def redis_with_sentinel(work: pathlib.Path) -> Iterator[None]:
         yield
 
 
-def accepts_writes() -> bool:
-    with contextlib.suppress(OSError):
-        return ask(ADDRESS, "SET", "probe", "").kind == "+"
-    return False
-
-
 class Cluster(Nodes):
-    """The nodes of the sample configuration, and the haproxy of the failover guide."""
+    """The nodes of the sample configuration, and the proxy."""
 
-    def __init__(self, binaries: pathlib.Path, work: pathlib.Path, is_spread: bool) -> None:
+    def __init__(self, binaries: pathlib.Path, work: pathlib.Path, is_spread: bool, can_cut: bool) -> None:
         super().__init__(work, sample_configuration(10_000) + (SPREAD if is_spread else "database-0: together\n"), binaries)
-        self.is_spread = is_spread
+        self.is_spread, self.can_cut, self.password = is_spread, can_cut, ""
         self.ports = NODES | ({"n4": 17204} if is_spread else {})
 
     def command(self, *arguments: str) -> str:
@@ -68,13 +63,12 @@ class Cluster(Nodes):
         name = self.master()
         say(f"  killing {name}, the master, between logout and save")
         self.crash(name)
-        wait_until(lambda: self.is_down_in_haproxy(name) and accepts_writes(), f"no node replaces {name}")
         yield
         self.restart(name)
         self.recover(name)
 
     def recover(self, name: str) -> None:
-        """Waits for a node after a fault. A planned restart follows, or its next fault would make it unfit for minutes."""
+        """Waits for a node after a fault, and restarts it as an upgrade does."""
         wait_until(self.is_ready, f"{name} has not caught up")
         self.children[name].terminate()
         self.restart(name)
@@ -82,16 +76,56 @@ class Cluster(Nodes):
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
-        (self.work / "haproxy.cfg").write_text(with_our_ports((ROOT / "docs/examples/failover/haproxy.cfg").read_text()))
         with self:
             self.start()
             wait_until(self.is_ready, "the nodes are not ready")
-            with running(self.work, ADDRESS, "/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg"):
-                yield
+            yield
 
-    def is_down_in_haproxy(self, name: str) -> bool:
-        states = re.findall(rf"Server holdfast/{name} is (UP|DOWN)", (self.work / f"{ADDRESS}.log").read_text())
-        return states[-1:] == ["DOWN"]
+    @contextlib.contextmanager
+    def proxy(self) -> Iterator[None]:
+        """Adds the user `web`, as whom the proxy logs in. The nodes then serve no client without a login."""
+        self.password = json.loads(self.tool("users add web --role app --json"))["password"]
+        (self.work / "password").write_text(self.password)
+        (self.work / "ca.pem").write_text(self.tool("certs ca"))
+        options = f"--node 127.0.0.1:{self.cluster_ports['n1']} --ca ca.pem --user web --password-file password --share-login"
+        with running(self.work, ADDRESS, self.binaries / "holdfast", "proxy", "--listen", ADDRESS, *options.split()):
+            yield
+
+    def spawn(self, name: str, *program: object, **options: Any) -> None:
+        """Gives each node a group of its own, by which `cut_off` finds its packets."""
+        super().spawn(name, *program, group=self.ports[name] if self.can_cut else None, **options)
+
+    @contextlib.contextmanager
+    def cut_off(self, name: str) -> Iterator[None]:
+        """Drops the packets between this node and the others. The proxy still reaches it."""
+        own = self.ports[name]
+        ports = ", ".join(str(port + offset) for port in self.ports.values() for offset in (-100, 100))
+        rules = [*(f"meta skgid {own} tcp {end} {{ {ports} }}" for end in ("dport", "sport")), f"tcp dport {own + 100}"]
+        self.run("nft", "add table ip cut; add chain ip cut out { type filter hook output priority 0; }")
+        try:
+            for rule in rules:
+                self.run("nft", f"add rule ip cut out {rule} drop")
+            yield
+        finally:
+            self.run("nft", "delete table ip cut")
+
+    @contextlib.contextmanager
+    def slowed(self, name: str) -> Iterator[None]:
+        """Lets the node run for a fifth of the time."""
+        stop = threading.Event()
+
+        def throttle() -> None:
+            while not stop.wait(0.03):
+                with self.frozen(name):
+                    time.sleep(0.12)
+
+        thread = threading.Thread(target=throttle)
+        thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            thread.join()
 
     def is_ready(self) -> bool:
         for port in self.ports.values():

@@ -2,11 +2,13 @@
 # scripts/prove middlewares [short | NAME...] [PHASE...] [--install] [--json]
 #
 # Runs real session middlewares with the settings and rules in docs/guides/middlewares.md, and checks that page's tables.
-# Each logs in, updates, locks if it has locks, logs out and logs in again: on a redis-server, and on three nodes.
+# Each logs in, updates, locks if it has locks, logs out and logs in again: on a redis-server, and on three nodes
+# behind the proxy.
 #
 #   django django-redis flask pyramid cherrypy    from PyPI, into the build directory
-#   flask-login                                   likewise
+#   flask-login django-sentinel                   likewise
 #   phpredis phpredis-locking symfony laravel     from Debian
+#   mediawiki                                     likewise
 #   redis-rack rails devise                       from Debian; RUBYLIB can name another version of the gem redis
 #   oauth2-proxy gitea                            from conda-forge, into the build directory, with micromamba
 #   express                                       skipped unless NODE_PATH has express, express-session, connect-redis, redis
@@ -22,21 +24,22 @@
 #   race       a slow request saves its session after the logout: on a redis-server, on three nodes, and with the leader
 #              killed between logout and save. Then the same browser logs in again. django, flask, flask-login and
 #              express also run docs/guides/log-out-everywhere.md, with the slow request on another device.
-#   crashes    each node is killed and restarted in turn under twelve users per application, and then frozen for ten seconds
-#              while half of them log out. No other user may be logged out, and no acknowledged update or logout undone.
+#   crashes    each node is killed in turn under twelve users per application, and then frozen, cut off and slowed while half
+#              of them log out. After each fault it is restarted as for an upgrade. No request may fail, no other user be
+#              logged out, and no acknowledged update or logout be undone. It needs root, for a network of its own.
 #   spread     the replays and the race on four nodes with three replicas and a spread database
 #
-# Without names or phases it runs all, which takes about a quarter of an hour. These ports of 127.0.0.1 must be free: 16379,
+# Without names or phases it runs all, which takes about half an hour. These ports of 127.0.0.1 must be free: 16379,
 # 16380, 17101 to 17504, and 18000 to 18020.
 #
-#   short      django-redis, pyramid, phpredis-locking and all replays, without the phase spread, and with one kill in all
+#   short      django-sentinel, pyramid, phpredis-locking and all replays, without the phase spread, and with one kill in all
 #   --install  only installs
 #   --json     one object on standard output
 #
 # Exit codes: 0 all that ran passed, 1 one failed (its logs are kept), 64 wrong arguments.
 
-real=(django django-redis flask flask-login pyramid cherrypy phpredis phpredis-locking symfony laravel redis-rack rails devise
-    express oauth2-proxy gitea)
+real=(django django-redis django-sentinel flask flask-login pyramid cherrypy phpredis phpredis-locking symfony laravel
+    redis-rack rails devise express oauth2-proxy gitea mediawiki)
 replayed=(spring spring-indexed aspnet-8 aspnet-9 aspnet-keys authelia magento redisson connect-redis)
 default_phases=(replay race crashes spread)
 names=() phases=() options=() only_install=''
@@ -44,7 +47,10 @@ for argument in "$@"; do
     case $argument in
         --install) only_install=1 ;;
         --json) options+=(--json) ;;
-        short) names+=(django-redis pyramid phpredis-locking "${replayed[@]}") options+=(--short) default_phases=(replay race crashes) ;;
+        short)
+            names+=(django-sentinel pyramid phpredis-locking "${replayed[@]}")
+            options+=(--short) default_phases=(replay race crashes)
+            ;;
         replay | race | crashes | spread) phases+=("$argument") ;;
         *)
             printf '%s\n' "${real[@]}" "${replayed[@]}" | grep -xF -- "$argument" >/dev/null \
@@ -58,11 +64,11 @@ named=${#names[@]}
 [ ${#phases[@]} -gt 0 ] || phases=("${default_phases[@]}")
 options+=(--phases "${phases[@]}")
 
-debian=(haproxy redis-server) pypi=() conda=()
+debian=(nftables redis-server) pypi=() conda=()
 for name in "${names[@]}"; do
     case $name in
         django) pypi+=('Django>=5.2,<6') ;;
-        django-redis) pypi+=('Django>=5.2,<6' 'django-redis>=7,<8') ;;
+        django-redis | django-sentinel) pypi+=('Django>=5.2,<6' 'django-redis>=7,<8') ;;
         flask) pypi+=('Flask-Session>=0.8,<1') ;;
         flask-login) pypi+=('Flask-Session>=0.8,<1' 'Flask-Login>=0.6,<1') ;;
         pyramid) pypi+=('pyramid>=2.1,<3' 'pyramid_session_redis>=1.8,<2') ;;
@@ -70,6 +76,7 @@ for name in "${names[@]}"; do
         phpredis*) debian+=(php-cli php-redis) ;;
         symfony) debian+=(php-cli php-redis php-symfony-http-foundation) ;;
         laravel) debian+=(php-cli php-redis php-laravel-framework) ;;
+        mediawiki) debian+=(php-cli php-redis php-sqlite3 mediawiki) ;;
         redis-rack) debian+=(puma ruby-redis-rack) ;;
         rails) debian+=(puma ruby-railties ruby-redis-actionpack) ;;
         devise) debian+=(puma ruby-railties ruby-redis-actionpack ruby-activemodel ruby-devise) ;;
@@ -93,4 +100,8 @@ for name in "${conda[@]}"; do
 done
 [ -z "$only_install" ] || exit 0
 
+if [[ " ${phases[*]} " = *" crashes "* && " ${options[*]} " != *" --short "* ]]; then
+    [ "$(id -u)" -eq 0 ] || die "the phase crashes needs root; name the other phases, or 'short'"
+    launch --apart "$BIN" "$TOOLS" "${names[@]}" "${options[@]}" --own-network
+fi
 launch "$BIN" "$TOOLS" "${names[@]}" "${options[@]}"
