@@ -64,8 +64,6 @@ package struct Replica: Sendable {
     var releasedBytes: Int? { didSet { updateCandidacy() } }
     /// The entry after `applied`, if a turn has applied a part of it.
     var currentEntry: EntryInProgress?
-    /// The highest commit index in an append, and the tick at which it arrived.
-    var leaderCommit = (index: LogIndex.zero, tick: 0)
 
     /// The leader, if the connection to it broke and it has sent nothing since. Requests wait for
     /// the likely election instead of being redirected to a dead node.

@@ -10,7 +10,7 @@
 //     snapshots with pauses      while a quarter of that budget is free
 //     a follower's appends       until a quarter beyond it; if the majority needs them, until both
 //                                the budget and `room` are used up, and then only small ones
-//     catching up                within the budget, or while `room` has another margin
+//     catching up                in each turn, by a group's part of the budget or of `room`
 //     small writes               until a quarter beyond the budget, however little `room` there is
 //     a long command or read     if its copies fit the `room` that other long work leaves
 //     long work side by side     if the largest long work would still fit
@@ -157,10 +157,10 @@ package struct MemoryGovernor: Sendable {
         let quarter = budget.bytes / 4
         result.groups.logBytes = logBytes
         // The leader must stop before this node refuses appends, which also stops small writes.
-        let untilRefusal = max(logBytes, roomForBacklog - inFlight)
+        let untilRefusal = max(logBytes - quarter / 2, roomForBacklog - inFlight)
         result.groups.followerBytes = max(0, min(logBytes + quarter, untilRefusal))
-        // A follower that catches up gets entries much faster than clients write.
-        result.groups.catchesUp = logBytes >= 0 || roomForBacklog >= margin
+        // All groups may catch up at once, and an entry can pin as much as it brings.
+        result.groups.catchUpBytes = max(logBytes, roomForBacklog) / 2 / logs.count
         result.hurriesSnapshots = logBytes < quarter
         if logBytes < -quarter { result.groups.appends = .ifNeeded }
         if logBytes < 0, roomForBacklog < 0 { result.groups.appends = .never }

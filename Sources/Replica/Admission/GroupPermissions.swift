@@ -16,8 +16,8 @@ package struct GroupPermissions: Equatable, Sendable {
     package var followerBytes: Int?
     package var allowsSmallWrites = true
     package var appends = Appends.always
-    /// Whether a follower takes entries that the others have already committed.
-    package var catchesUp = true
+    /// How much a follower that is behind takes until its next turn, while snapshots `isFreeing`.
+    package var catchUpBytes = Int.max
     /// The largest append that a needed follower takes in spite of `never`. Its leader holds the
     /// large writes back meanwhile.
     package var smallAppendBytes = 0

@@ -52,19 +52,18 @@ extension Replica {
         else { return false }
         var permissions = memoryLimit?.permissions ?? GroupPermissions()
         if !storesSnapshots, permissions.appends == .always { permissions.appends = .ifNeeded }
-        if append.commit > leaderCommit.index { leaderCommit = (append.commit, ticks) }
-        // If commits have stopped, the others may need this node again, or have nothing to do.
-        let mayCatchUp = storesSnapshots && ticks - leaderCommit.tick >= 4
-        let isLeftBehind = append.commit > raft.log.last.index && !mayCatchUp
-        if isLeftBehind, !permissions.catchesUp, permissions.appends == .always {
-            permissions.appends = .ifNeeded
-        }
-        guard permissions.appends != .always || currentEntry?.room.hasWaited == true,
+        let isLeftBehind = append.commit > raft.log.last.index
+        guard
+            permissions.appends != .always || currentEntry?.room.hasWaited == true || isLeftBehind,
             // A joining node can take no snapshot before the entry that adds it.
             !raft.membership(at: raft.commit).members.isEmpty
         else { return false }
         let bytes = append.entries.reduce(0) { $0 + $1.payloadBytes }
         guard bytes > 0 else { return false }
+        if isLeftBehind {
+            if bytes > permissions.catchUpBytes, permissions.isFreeing { return true }
+            memoryLimit?.permissions.catchUpBytes -= bytes
+        }
         // This node finds out whether the others need it by pausing for two ticks in twenty.
         if permissions.appends != .always, isLeftBehind || ticks % 20 < 2 { return true }
         if permissions.appends == .never, bytes > permissions.smallAppendBytes { return true }

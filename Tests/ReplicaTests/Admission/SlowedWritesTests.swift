@@ -139,6 +139,23 @@ struct SlowedWritesTests {
         #expect(group.answers.words(save) == [isHostFull ? nil : .applied])
     }
 
+    @Test("a follower catches up only by its allowance, unless no snapshot can raise that")
+    mutating func catchingUp() {
+        let follower = group.followers(of: leader)[0]
+        group.isolate(follower)
+        resume()
+        group.heal()
+        group.setLogRoom(1, at: follower)
+        for isFreeing in [true, false] {
+            group.turn(follower) { replica, _ in
+                replica.memoryLimit?.permissions.catchUpBytes = 1_000
+                replica.memoryLimit?.permissions.isFreeing = isFreeing
+            }
+            group.tickAll(count: 8)
+            #expect((group[follower].applied < group[leader].applied) == isFreeing)
+        }
+    }
+
     @Test("a needed follower without memory still takes small writes")
     mutating func smallAppends() {
         let followers = group.followers(of: leader)
