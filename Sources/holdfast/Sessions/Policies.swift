@@ -56,6 +56,12 @@ struct PolicySet: AsyncParsableCommand {
             options.show(policy.report)
             PolicySetting(policy: policy).reportChanges(from: before.map(PolicySetting.init))
         }
+        if let asked = policy.touchEvery, asked > .zero, let idle = policy.idle,
+            case let interval = policy.touchInterval(idle: idle), interval != asked
+        {
+            let limit = interval < asked ? "at most a quarter of --idle" : "at least its default"
+            reportError("warning: --touch acts as \(Policy.text(interval)), which is \(limit)")
+        }
         if limits.touch != nil, let limit = limits.preset?.policy(name).longestIdleTimeout,
             policy.longestIdleTimeout ?? limit > limit
         {
@@ -194,12 +200,19 @@ extension Policy {
             "  ends "
                 + (lifeText ?? "after the time set at the login or a renewal (default 12 h)"),
         ]
+        if let idle {
+            lines.insert(
+                "  lasts at least \(Self.text(idle)) without use, unless it asks for less",
+                at: 1
+            )
+        }
         if let touchEvery, touchEvery > .zero {
             let interval =
                 idle.map { Self.text(touchInterval(idle: $0)) }
                 ?? "\(Self.text(touchEvery)) (at most a quarter of its idle timeout)"
             lines.append(
-                "  has its use logged once in \(interval); it can end late by as much, never early"
+                "  waits for the disks only after a pause of about \(interval), "
+                    + "and can end as much later"
             )
         }
         let scope = countsOwnSessions ? "of this policy" : "of any policy"
@@ -262,7 +275,7 @@ extension Policy {
     }
 
     /// Formats a duration in the largest unit without a remainder.
-    private static func text(_ duration: Duration) -> String {
+    fileprivate static func text(_ duration: Duration) -> String {
         let seconds = duration.components.seconds
         if seconds > 2 * 86_400, case let rest = seconds % 86_400, rest > 0 {
             return "\(text(.seconds(seconds - rest))) and \(text(.seconds(rest)))"

@@ -12,9 +12,9 @@ struct PolicyOptions: ParsableArguments {
 
     @Option(
         help: """
-            Log the use of a session only this often; it can outlive --idle by as long. Acts as at \
-            most a quarter of --idle, and at least the shorter of a sixteenth and a minute. \
-            'policy explain' shows the result.
+            Only a use after so long a pause waits for the disks, and a session can outlive --idle \
+            by as long. Acts as at most a quarter of --idle, and at least the shorter of a \
+            sixteenth and a minute.
             """
     )
     var touch: Seconds?

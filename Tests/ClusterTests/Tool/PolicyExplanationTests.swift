@@ -7,6 +7,14 @@ import Testing
 
 @Suite("The explanation of a policy")
 struct PolicyExplanationTests {
+    @Test("has the earliest and the latest end of an idle session")
+    func idleBounds() {
+        var policy = Policy(name: "web")
+        (policy.idle, policy.touchEvery) = (.seconds(26 * 60), .seconds(300))
+        let text = policy.explanation().joined()
+        #expect(text.contains("at most 31 minutes") && text.contains("at least 26 minutes"))
+    }
+
     @Test("has the durations that the server uses")
     func effectiveDurations() {
         var policy = Policy(name: "web")
