@@ -93,4 +93,6 @@ extension ClusterLevel {
     package static var strictPatches: Self { sixth }
     /// A numbered write can come from a proxy, and can name the write that it must follow.
     package static var orderedWrites: Self { sixth }
+    /// Uses of sessions are logged in batches, before a touch is due.
+    package static var batchedUses: Self { sixth }
 }

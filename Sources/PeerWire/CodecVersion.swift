@@ -28,7 +28,7 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     case v4 = 4
     /// Adds vitals.
     case v5 = 5
-    /// Adds the group's time, a follower's room, and the present symptoms of a node.
+    /// Adds the group's time, a follower's room and uses, and the present symptoms of a node.
     case v6 = 6
 
     package static let latest = CodecVersion.v6
@@ -48,6 +48,8 @@ package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     /// Returns the first version that can encode `body`.
     init(neededBy body: Message.Body) {
         switch body {
+        case .uses:
+            self = .v6
         case .readRequest, .readResponse:
             self = .v3
         case .snapshotChunk, .snapshotResponse, .fingerprint, .repairRequest, .repairResponse,

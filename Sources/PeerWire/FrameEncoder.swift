@@ -82,7 +82,7 @@ package struct FrameEncoder: Sendable {
             deferred.reads.append(.init(group: group, term: message.term, body: message.body))
             return .deferred
         case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .appendRequest,
-            .appendResponse, .timeoutNow, .snapshotChunk, .snapshotResponse, .fingerprint,
+            .appendResponse, .timeoutNow, .snapshotChunk, .snapshotResponse, .fingerprint, .uses,
             .repairRequest, .repairResponse, .lossCheckRequest, .lossCheckResponse:
             if version == .v1, CodecVersion(neededBy: message.body) > .v1 {
                 return .unsupportedByPeer

@@ -87,6 +87,8 @@ extension ByteReader {
             let id = try readUInt64()
             let commit = try readFlag() ? try readPosition() : nil
             return .readResponse(ReadResponse(id: id, commit: commit, time: try readUInt64()))
+        case .uses:
+            return .uses(try readLengthPrefixed(limit: Limits.frameBytesMax))
         }
     }
 

@@ -30,6 +30,7 @@
 //     lossCheckResponse   token:8 | @acknowledged
 //     readRequest         id:8
 //     readResponse        id:8 | isGranted:1 | @commit, if granted | time:8
+//     uses                [bytes]
 
 import Bytes
 import RaftCore
@@ -110,6 +111,8 @@ extension ByteWriter {
             write(response.commit != nil)
             if let commit = response.commit { writePosition(commit) }
             write(response.time)
+        case .uses(let bytes):
+            writeLengthPrefixed(bytes)
         }
     }
 

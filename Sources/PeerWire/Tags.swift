@@ -41,6 +41,7 @@ enum BodyTag: UInt8 {
     case lossCheckResponse = 16
     case readRequest = 17
     case readResponse = 18
+    case uses = 19
 
     init(_ body: Message.Body) {
         self =
@@ -63,10 +64,12 @@ enum BodyTag: UInt8 {
             case .lossCheckResponse: .lossCheckResponse
             case .readRequest: .readRequest
             case .readResponse: .readResponse
+            case .uses: .uses
             }
     }
 
     func isKnown(in version: CodecVersion) -> Bool {
+        if self == .uses { return version >= .v6 }
         if rawValue >= Self.readRequest.rawValue { return version >= .v3 }
         return rawValue < Self.snapshotChunk.rawValue || version >= .v2
     }

@@ -39,6 +39,8 @@ package struct Message: Hashable, Sendable {
         case lossCheckResponse(LossCheckResponse)
         case readRequest(ReadRequest)
         case readResponse(ReadResponse)
+        /// Uses of sessions, for the leader's driver. Raft ignores them.
+        case uses(ArraySlice<UInt8>)
     }
 }
 

@@ -39,7 +39,7 @@ extension RaftNode {
             becomeFollower(term: message.term, leader: message.from)
         case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse, .timeoutNow,
             .snapshotResponse, .fingerprint, .repairRequest, .repairResponse, .lossCheckRequest,
-            .lossCheckResponse, .readRequest, .readResponse:
+            .lossCheckResponse, .readRequest, .readResponse, .uses:
             becomeFollower(term: message.term, leader: nil)
         }
         return true
@@ -70,7 +70,7 @@ extension RaftNode {
         case .voteResponse, .appendResponse, .heartbeatResponse, .timeoutNow, .snapshotResponse,
             .fingerprint, .repairRequest, .repairResponse, .lossCheckRequest, .lossCheckResponse:
             break
-        case .readRequest, .readResponse:
+        case .readRequest, .readResponse, .uses:
             break
         }
     }
@@ -117,6 +117,7 @@ extension RaftNode {
             queueReadRequest(request, from: message.from, &effects)
         case .readResponse(let response):
             handleReadResponse(response, &effects)
+        case .uses: break
         }
     }
 

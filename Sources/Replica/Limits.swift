@@ -62,6 +62,10 @@ package enum Limits {
     /// the log: to restart the idle timeout, to record a misused id, or to advance the clock. Such
     /// a write is a follow-up. Must not exceed the state machine's `Limits.handlesPerTouch`.
     package static let followUpsPerEntryMax = 8_192
+    /// Maximum uses in one batch: as much work as the touches of an entry.
+    static let usesPerBatchMax = followUpsPerEntryMax
+    /// Maximum batches that wait for a turn. Each member sends one a second.
+    static let useBatchesMax = 16
     /// The period of the entries that only expire records: by default a tenth of a second, as in
     /// Redis. All groups count the same ticks, so their entries share a sync.
     static let timeEntryTicks = 2

@@ -76,6 +76,7 @@ struct ProposalQueue: Sendable {
     private var bootstrapCommands: [Command] = []
     /// Audit events that nodes report, such as a refused login.
     private var events: [SessionEvent] = []
+    private var useBatches: [Uses] = []
     /// Whether to propose an entry even without commands, for its timestamp.
     private var needsTimeEntry = false
     /// Proposals that are not applied yet, ordered by log index, then by term.
@@ -90,7 +91,8 @@ struct ProposalQueue: Sendable {
     var hasQueued: Bool { waiting.count > 0 && pause == nil || hasProposal }
     private var hasProposal: Bool {
         !queued.isEmpty || !followUps.isEmpty || attestation != nil
-            || !bootstrapCommands.isEmpty || !events.isEmpty || needsTimeEntry
+            || !bootstrapCommands.isEmpty || !events.isEmpty || !useBatches.isEmpty
+            || needsTimeEntry
     }
     /// Whether a proposal from `term` is waiting to commit. Earlier terms do not count, because a
     /// lost proposal may stay pending until the log grows past its index.
@@ -147,6 +149,13 @@ struct ProposalQueue: Sendable {
         return true
     }
 
+    /// Adds a batch of uses. Returns `false` if there are too many.
+    mutating func enqueue(_ uses: Uses) -> Bool {
+        guard useBatches.count < Limits.useBatchesMax else { return false }
+        useBatches.append(uses)
+        return true
+    }
+
     /// Requests an entry even without commands, so that its timestamp expires due records.
     mutating func enqueueTimeEntry() { needsTimeEntry = true }
 
@@ -160,7 +169,7 @@ struct ProposalQueue: Sendable {
         followUps.removeAll()
         attestation = nil
         bootstrapCommands = []
-        events = []
+        (events, useBatches) = ([], [])
         needsTimeEntry = false
         return requests
     }
@@ -264,6 +273,7 @@ struct ProposalQueue: Sendable {
         if let attestation { internalCommands.append(.attest(attestation)) }
         internalCommands += bootstrapCommands
         if !events.isEmpty { internalCommands.append(.report(events)) }
+        if let uses = useBatches.popLast() { internalCommands.append(.used(uses)) }
         attestation = nil
         bootstrapCommands = []
         events = []

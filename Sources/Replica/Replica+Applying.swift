@@ -59,7 +59,7 @@ extension Replica {
             if isBetweenEntries { onApply?(.entry(entry.position)) }
             var commands = 1
             if var current = currentEntry.take() ?? decode(entry, &effects) {
-                commands = current.commands.count
+                commands = current.commands.reduce(0) { $0 + $1.replayedCount }
                 guard current.hasBegun || begin(&current), applyCommands(of: &current, &effects)
                 else { return currentEntry = current }
                 resumeValidations(of: current.waiters, &effects)
@@ -243,6 +243,17 @@ extension Replica {
         // clock, so handle the validation again as a new request.
         for (proof, token) in waiters.validationsToRestart {
             handle(.validate(proof), token, arrivedAtTick: ticks, &effects)
+        }
+    }
+}
+
+extension Command {
+    /// As how many commands it counts for the time of a replay.
+    fileprivate var replayedCount: Int {
+        switch self {
+        case .touch(let handles): handles.count
+        case .used(let uses): uses.handles.count
+        default: 1
         }
     }
 }

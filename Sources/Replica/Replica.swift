@@ -25,6 +25,7 @@
 //   +Reads           serves reads and validations
 //   +Snapshots       creates and loads snapshots
 //   +Time            keeps the group's clock
+//   +Uses            logs the uses of sessions in batches
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
 // confirmed and everything up to it is applied, read a clock, do I/O, or produce output once
@@ -129,6 +130,9 @@ package struct Replica: Sendable {
     /// Reads that wait for their ReadIndex.
     var barriers = ReadBarriers()
     var followerReads = FollowerReads()
+    var notedUses = NotedUses()
+    /// The uses that got into no batch here, or whose batch this node could not propose.
+    package internal(set) var droppedUseCount = 0
     /// Decides when to create a snapshot.
     var snapshots: SnapshotPolicy
     /// A received snapshot that Raft will restore at the end of the turn.
@@ -203,6 +207,7 @@ package struct Replica: Sendable {
     /// Processes a message that arrived at monotonic time `now`.
     @discardableResult
     package mutating func receive(_ message: Message, at now: Instant) -> TurnLength {
+        if case .uses(let bytes) = message.body { receive(uses: bytes) }
         guard !hasNoRoom(for: message) else { return .whole }
         let wasSuspected = message.from == suspectedLeader
         if wasSuspected {
@@ -279,6 +284,7 @@ package struct Replica: Sendable {
             }
         }
         checkCommits()
+        passOnUses()
     }
 
     private mutating func setClock(_ now: Instant) {

@@ -160,6 +160,8 @@ package struct Tuning: Sendable {
     package var stepsPerCommandMax: Int?
     /// Maximum committed but unapplied entries before a leader refuses writes.
     package var applyLagMax = 65_536
+    /// The period of the batches of uses: by default a second.
+    package var useBatchTicks = 20
     /// The number of groups that share the node's memory.
     package var groupCount = 1
 

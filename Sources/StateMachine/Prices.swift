@@ -113,6 +113,7 @@ extension StateMachine {
             let lookup = Limits.chunksPerLookup * Limits.eventChunkBytes
             return request + Price(steps: misuses.count * lookup)
         case .touch(let handles): return price(ofTouching: handles, in: state)
+        case .used(let uses): return price(ofTouching: uses.handles, in: state)
         case .renew, .revoke, .unsetFields, .takeField, .refresh, .handOver, .adopt, .lock, .unlock,
             .challenge, .prove, .bind:
             return oneSession
@@ -216,7 +217,7 @@ extension Command {
         case .revokeAll(let revoke): return [state.keyspace.hash(revoke.subject)]
         case .renew, .revoke, .rotate, .refresh, .setFields, .unsetFields, .takeField, .lock,
             .unlock, .challenge, .prove, .bind, .handOver, .adopt, .touch, .firstUse, .visit,
-            .misuse, .time, .attest, .report:
+            .used, .misuse, .time, .attest, .report:
             return []
         default: return nil
         }

@@ -258,7 +258,7 @@ extension Command {
             true
         case .touch, .firstUse, .misuse, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
             .raiseLevel, .keepTogether, .audited, .report, .forwarded, .sessionKeys, .trim, .visit,
-            .applications, .endApplication:
+            .applications, .endApplication, .used:
             false
         }
     }

@@ -30,6 +30,7 @@ extension StateMachine {
             case .call(let call): if let key = call.key { keys.append(key) }
             case .oldCall(.set(let set)): keys.append(DatabaseKey(set.key))
             case .touch(let touched): handles += touched
+            case .used(let uses): handles += uses.handles
             case .refresh(let refresh): handles.append(refresh.handle)
             default: break
             }

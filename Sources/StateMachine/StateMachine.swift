@@ -144,6 +144,7 @@ package struct StateMachine: Sendable {
             return .ok
         case .create(let create): return apply(create)
         case .touch(let handles): return touch(handles)
+        case .used(let uses): return apply(uses)
         case .renew(let renew): return apply(renew)
         case .revoke(let revoke): return apply(revoke)
         case .revokeAll(let revoke): return apply(revoke)

@@ -275,7 +275,7 @@ private func timedFrames() -> [Frame] {
     let response = HeartbeatResponse(round: ReadRound(rawValue: 3), logRoom: 0)
     let answer = Heartbeats.Answer(group: GroupID(2), term: Term(9), response: response)
     return [
-        .message(GroupID(1), vote),
+        .message(GroupID(1), vote), .message(GroupID(1), message(.uses([1, 2, 3]))),
         .heartbeats(Heartbeats(from: vote.from, to: vote.to, beats: [beat], answers: [answer])),
     ]
 }

@@ -121,7 +121,7 @@ private struct Histories {
             .applications, .endApplication, .patch:
             break
         case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
-            .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget:
+            .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget, .used:
             Issue.record("the model is of level 1")
         }
         check(handle(random.below(source.names)))
@@ -242,7 +242,7 @@ private struct Histories {
             case .applications, .endApplication: "applications"
             case .report: "report"
             case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .transaction, .script,
-                .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget:
+                .keepTogether, .sessionKeys, .trim, .bind, .visit, .forget, .used:
                 "level 3"
             }
         let word =

@@ -3,7 +3,7 @@
 
 import Bytes
 package import HoldfastWire
-import Keyspace
+package import Keyspace
 package import StateMachine
 
 extension CommandTable {
@@ -75,6 +75,8 @@ package final class SessionLookup {
         self.proof = proof
         self.fields = fields
     }
+
+    package var unloggedUse: MachineTime? { validation.unloggedUse }
 
     var step: KeyedOperation {
         KeyedOperation(

@@ -3,7 +3,7 @@
 // In:  random numbers, the time, and the replies in the order of their requests.
 // Out: the arguments of each request, and the kind of request that each reply completes.
 //
-// A validation logs a use only if the session's last logged use is older than a sixteenth of its
+// A validation waits for the log only if the last logged use is older than a sixteenth of the
 // idle timeout (`TouchRule`). To keep the share of such validations independent of the rate, the
 // client orders its sessions by their last use. Most validations take the newest, some the oldest.
 //
@@ -32,8 +32,8 @@ struct SessionWorkload {
     private struct Session {
         /// The id, or the refresh token if the session has one.
         var secret: [UInt8]
-        /// Changes when a use is logged.
-        var idleExpiresAt: RESPValue?
+        /// A touch moves it by at least `touchInterval`, and a batch of uses by less.
+        var idleExpiresAt: Int64 = 0
         var createdAt: NIODeadline
         var usedAt: NIODeadline
 
@@ -146,14 +146,17 @@ struct SessionWorkload {
         // The session may have expired while the request was delayed.
         let ended = request.session?.isLive(at: now) == false ? request.kind : nil
         let earlierExpiry = session.idleExpiresAt
-        session.idleExpiresAt = Self.entry("idle-expires-at", of: reply)
+        if case .integer(let time) = Self.entry("idle-expires-at", of: reply) {
+            session.idleExpiresAt = time
+        }
         session.usedAt = request.sentAt
         switch request.kind {
         case .logouts: return reply == .integer(1) ? .logouts : ended
         case .validations:
             guard Self.entry("status", of: reply) == .text("valid") else { return ended }
             browsers.append(session)
-            return session.idleExpiresAt == earlierExpiry ? .validations : .touches
+            let moved = Duration.milliseconds(session.idleExpiresAt &- earlierExpiry)
+            return moved < Self.touchInterval ? .validations : .touches
         default:
             if case .bulk(let token) = Self.entry("refresh-token", of: reply) {
                 session.secret = Array(token)

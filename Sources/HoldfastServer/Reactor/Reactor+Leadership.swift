@@ -60,6 +60,7 @@ extension Reactor {
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.memoryParts = group.replica.machine.memoryParts
         status.trimmedCount = group.replica.trimmedCount
+        status.droppedUseCount = group.replica.droppedUseCount
         status.secondsAhead = group.replica.inspect { $0.secondsAhead(of: core.hostsTime) }
         status.events = group.replica.machine.eventCounts
         status.settledAt = raft.settledAt

@@ -115,6 +115,11 @@ struct Metrics {
             "Tombstones and records of devices that gave way to logins.",
             node.board.trimmedCount
         )
+        output.counter(
+            "holdfast_dropped_uses_total",
+            "Uses of sessions that were not logged ahead of need.",
+            node.board.snapshot().reduce(0) { $0 + $1.droppedUseCount }
+        )
         output.family(
             "holdfast_writes_slowed_seconds_total",
             .counter,

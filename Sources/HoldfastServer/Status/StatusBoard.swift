@@ -50,6 +50,7 @@ struct GroupStatus: Sendable {
     /// See `StateMachine.memoryParts`.
     var memoryParts = StateMachine.memoryPartNames.map { _ in 0 }
     var trimmedCount = 0
+    var droppedUseCount = 0
     /// The counts of `eventKinds` since the group was created; the same on every node.
     var events = [UInt64](repeating: 0, count: eventKinds.count)
 

@@ -67,7 +67,7 @@ extension Replica {
     }
 
     /// Whether too many committed entries are not applied yet. New writes would only wait.
-    private var isApplyLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
+    var isApplyLagging: Bool { committed.distance(from: applied) > tuning.applyLagMax }
 
     /// Sets `areCommitsSlow` if commits are so slow that a new proposal might time out. Without
     /// this check, client retries would keep the queue full and no write would be answered in time.

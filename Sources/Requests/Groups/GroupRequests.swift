@@ -69,6 +69,8 @@ package final class GroupRequests {
     /// The answer whose chain is being served, with the token of its next request.
     private var current: Pending?
     private var chain: Chain?
+    /// What the current verdict counts as a use, unless its lease has ended.
+    private var unloggedUse: (SessionHandle, MachineTime)?
     /// The leader to which the replica redirects all requests, as of its last turn; `nil` if the
     /// replica must see each request.
     package var redirectTarget: NodeID?
@@ -245,6 +247,9 @@ package final class GroupRequests {
                 let finding = replica.find(lookup, of: request, now: batch.leaderTime ?? now),
                 lease.map({ clock() < $0 }) != false
             {
+                if case .session(let session) = finding, let time = session.unloggedUse {
+                    replica.noteUse(of: session.proof.handle, at: time)
+                }
                 return FinishedLookup(client: client, request: request, finding: finding)
             }
             var step = dispatcher.convert(lookup, of: request)
@@ -282,8 +287,10 @@ package final class GroupRequests {
                 &replica,
                 pending.leaderTime ?? now
             )
+            let use = unloggedUse.take()
             // A lease that is valid now was also valid during the lookup.
             if let lease, clock() >= lease { return (request, .again) }
+            if let (handle, time) = use { replica.noteUse(of: handle, at: time) }
             return (request, verdict)
         }
         return nil
@@ -312,18 +319,19 @@ package final class GroupRequests {
             return (.result(result), nil)
         case .validated(let validation, let lease):
             guard case .validate(let validate, let reply) = request.action else { break }
-            return (Self.verdict(on: validation, of: validate, reply(validation, now)), lease)
+            return (verdict(on: validation, of: validate, reply(validation, now)), lease)
         case .redirect(let leader): return (.redirect(leader), nil)
         default: break
         }
         return (.failed(pending.answer), nil)
     }
 
-    private static func verdict(
+    private func verdict(
         on validation: Validation,
         of proof: ValidateSession,
         _ reply: RESPValue
     ) -> Verdict {
+        unloggedUse = validation.unloggedUse.map { (proof.handle, $0) }
         if validation.isUnconfirmed { return .result(.needsConfirmation) }
         if case .unknown = validation.status {
             return .unknownID(.value(reply), from: proof.client.ip)
@@ -344,7 +352,7 @@ package final class GroupRequests {
         case .validate(let proof, let reply):
             let validation = machine.validate(proof, now: now)
             guard validation.followUp == .answer else { return .again }
-            return Self.verdict(on: validation, of: proof, reply(validation, now))
+            return verdict(on: validation, of: proof, reply(validation, now))
         default: return .result(.value(action.read(machine.keyspace, now: now)))
         }
     }

@@ -74,6 +74,8 @@ package enum Command: Equatable, Sendable {
     indirect case endApplication(EndApplication)
     /// Requires level 5.
     indirect case patch(Patch)
+    /// Requires level 6.
+    indirect case used(Uses)
 }
 
 extension Command {
@@ -90,7 +92,7 @@ extension Command {
         case .refresh, .bind, .firstUse, .handOver, .adopt: false
         case .touch, .renew, .revoke, .revokeAll, .unsetFields, .takeField, .lock, .unlock, .misuse,
             .challenge, .prove, .setPolicy, .endPolicy, .user, .oldCall, .time, .attest,
-            .raiseLevel, .keepTogether,
+            .raiseLevel, .keepTogether, .used,
             .audited, .report, .sessionKeys, .trim, .visit, .forget, .applications, .endApplication:
             false
         }
@@ -117,6 +119,7 @@ extension Command {
         case .bind: .gatewayTokens
         case .limited(let command, _): max(.prices, command.level)
         case .patch: .patches
+        case .used: .batchedUses
         case .trim(let trim): trim.level
         case .sessionKeys: .sessionKeys
         case .visit: .places
@@ -188,6 +191,7 @@ enum CommandTag: UInt8 {
     case applications = 72
     case trim5 = 73
     case forwarded6 = 74
+    case used = 75
 }
 
 extension Command {
@@ -237,6 +241,7 @@ extension Command {
         case .trim(let trim): writer.write(trim.level == .fourth ? .trim : .trim5, trim.encode)
         case .oldCall(let call): call.encode(into: &writer)
         case .touch(let handles): writer.write(.touch, handles) { $0.write($1) }
+        case .used(let uses): writer.write(.used, uses.encode)
         case .misuse(let misuses): writer.write(.misuse, misuses) { $1.encode(into: &$0) }
         case .firstUse(let uses): writer.write(.firstUse, uses) { $1.encode(into: &$0) }
         case .report(let events):
@@ -301,6 +306,7 @@ extension Command {
         case .trim: self = .trim(try .init(from: &reader, at: .fourth))
         case .trim5: self = .trim(try .init(from: &reader, at: .fifth))
         case .touch: self = .touch(try reader.readHandles())
+        case .used: self = .used(try .init(from: &reader))
         case .misuse:
             self = .misuse(
                 try reader.readList(limit: Limits.misusesPerCommand, bytesMin: 18, Misuse.init)
@@ -327,7 +333,7 @@ extension Command {
 }
 
 extension ByteReader {
-    fileprivate mutating func readHandles() throws(DecodeError) -> [SessionHandle] {
+    mutating func readHandles() throws(DecodeError) -> [SessionHandle] {
         try readList(limit: Limits.handlesPerTouch, bytesMin: 16) { reader throws(DecodeError) in
             try reader.readHandle()
         }

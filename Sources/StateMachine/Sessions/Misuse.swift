@@ -67,7 +67,7 @@ extension StateMachine {
         guard let record = usableSession(of: misuse.handle) else { return }
         let view = SessionView(payload: records.payload(record))
         // If the policy only warns, the request still counts as a use.
-        if policy(of: view).binding.action == .warn { touch(record) }
+        if policy(of: view).binding.action == .warn { touch(record, at: time) }
         recordEvent(mismatch, in: record, ip: misuse.ip)
     }
 

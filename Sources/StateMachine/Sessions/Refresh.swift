@@ -324,7 +324,7 @@ extension StateMachine {
             }
             tail.earlierLogin = nil
             store(session.with(tail), in: record)
-            touch(record)
+            touch(record, at: time)
         }
         return .ok
     }

@@ -44,6 +44,28 @@ extension RenewSession {
     }
 }
 
+/// Uses that were answered without a touch (`TouchRule`). They may be lost, late or repeated.
+package struct Uses: Equatable, Sendable {
+    /// No later than any of the uses, so that no session ends late.
+    package var time: MachineTime
+    package var handles: [SessionHandle]
+
+    package init(time: MachineTime, handles: [SessionHandle]) {
+        (self.time, self.handles) = (time, handles)
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(time.millisecondsSince1970)
+        writer.writeCount(handles.count)
+        for handle in handles { writer.write(handle) }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        time = MachineTime(millisecondsSince1970: try reader.readUInt64())
+        handles = try reader.readHandles()
+    }
+}
+
 extension StateMachine {
     /// Restarts a session's idle timeout, and sets new timeouts if the request has any. The policy
     /// caps both timeouts.
@@ -81,23 +103,32 @@ extension StateMachine {
         var touched = 0
         for handle in handles {
             guard let record = usableSession(of: handle) else { continue }
-            touch(record)
+            touch(record, at: time)
             touched += 1
         }
         counters.touched &+= UInt64(touched)
         return .touched(touched)
     }
 
-    /// Restarts the idle timeout of a session, up to its absolute deadline.
-    mutating func touch(_ record: RecordID) {
-        let view = SessionView(payload: records.payload(record))
-        guard view.countsUses else { return }
-        let deadline = min(view.touchRule.deadline(lastTouch: time) ?? .latest, view.expiresAt)
-        setLastTouch(record, deadline: min(deadline, view.seed?.until ?? .latest))
+    /// Restarts idle timeouts from the time of the batch, but shortens none.
+    mutating func apply(_ uses: Uses) -> Outcome {
+        let use = min(uses.time, time)
+        for handle in uses.handles {
+            guard let record = usableSession(of: handle),
+                SessionView(payload: records.payload(record)).lastTouch < use
+            else { continue }
+            touch(record, at: use)
+        }
+        return .ok
     }
 
-    private mutating func setLastTouch(_ record: RecordID, deadline: MachineTime) {
-        let now = time.millisecondsSince1970
-        records.setWord(now, at: SessionLayout.lastTouch, of: record, deadline: deadline)
+    /// Restarts the idle timeout of a session, up to its absolute deadline.
+    mutating func touch(_ record: RecordID, at use: MachineTime) {
+        let view = SessionView(payload: records.payload(record))
+        guard view.countsUses else { return }
+        let idleEnd = view.touchRule.deadline(lastTouch: use) ?? .latest
+        let deadline = min(idleEnd, view.expiresAt, view.seed?.until ?? .latest)
+        let word = use.millisecondsSince1970
+        records.setWord(word, at: SessionLayout.lastTouch, of: record, deadline: deadline)
     }
 }

@@ -43,6 +43,12 @@ package struct ValidateSession: Sendable {
         return request
     }
 
+    @inline(__always)
+    fileprivate func belongsIntoBatch(_ view: SessionView, _ now: MachineTime) -> Bool {
+        purpose == .use && view.touchRule.isWorthLogging(lastTouch: view.lastTouch, now: now)
+            && view.countsUses
+    }
+
     /// The follow-up if the session has ended.
     fileprivate var afterEnd: FollowUp { misuse(.afterEnd) }
 
@@ -139,7 +145,8 @@ extension StateMachine {
                 status: .valid(view),
                 followUp: requiredFollowUp,
                 mustBeLogged: mustBeLogged,
-                idExpiresAt: idEnd.map { min($0, deadline) }
+                idExpiresAt: idEnd.map { min($0, deadline) },
+                unloggedUse: !mustBeLogged && request.belongsIntoBatch(view, now) ? now : nil
             )
         }
         guard request.purpose != .read, !policies.all.isEmpty,
@@ -174,7 +181,7 @@ extension StateMachine {
             if policy.hasPlaces { validation.addPlace(of: request, view, now) }
         } else {
             validation.status = .mismatch(view, mismatch, binding.action)
-            validation.mustBeLogged = false
+            (validation.mustBeLogged, validation.unloggedUse) = (false, nil)
             // A rejected id does not count as a use: it extends no timeout.
             if validation.followUp != .logTime { validation.followUp = report }
         }
@@ -244,6 +251,8 @@ package struct Validation: Sendable {
     /// Whether the request is tentative, and would count as the reuse of a rotated id.
     package var isUnconfirmed = false
     package var placeAlert: PlaceAlert?
+    /// The time of a use that needs no touch yet, but belongs into a batch of `Uses`.
+    package var unloggedUse: MachineTime?
 
     package static var unknown: Validation { Validation(status: .unknown, followUp: .answer) }
 

@@ -108,6 +108,7 @@ enum Narrator {
         case .lossCheckRequest: "loss check?"
         case .lossCheckResponse(let response):
             "loss check: acknowledged \(position(response.acknowledged))"
+        case .uses: "uses"
         case .readRequest: "read?"
         case .readResponse(let response): "read: \(response.commit.map(position) ?? "refused")"
         }

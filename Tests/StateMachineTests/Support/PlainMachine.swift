@@ -166,7 +166,7 @@ struct PlainMachine {
         case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited,
             .applications, .endApplication, .patch:
             return .ok
-        case .refresh, .firstUse, .handOver, .adopt, .changeSubject:
+        case .refresh, .firstUse, .handOver, .adopt, .changeSubject, .used:
             preconditionFailure("the model is of level 1")
         }
     }

@@ -54,7 +54,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case divergences
     case entries, commands, expiries, sessionsExpired, evictions
     case operations, attempts, answered, redirects, noLeader, overloaded, outOfSpace, unknown
-    case created, validated, renewed, revoked, rotated, fieldWrites, phoneCalls
+    case created, validated, notedUses, renewed, revoked, rotated, fieldWrites, phoneCalls
     case keyWrites, keyReads, retriedCreates
     /// Forwarded writes that got their reply although an attempt was lost.
     case answeredAfterLoss

@@ -106,6 +106,8 @@ extension Options {
         let pending = Int(stream.between(1_500...5_000) * Time.millisecond / tick)
         var tuning = Tuning(parkingTicks: parking, pendingTicks: pending)
         tuning.groupCount = 1 << 30
+        // Simulated sessions last only seconds.
+        tuning.useBatchTicks = 1 + parking % 8
         if stream.chance(permille: 850) {
             tuning.snapshotEntries = Int(stream.logUniform(8...256))
         }

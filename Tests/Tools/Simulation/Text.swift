@@ -37,6 +37,7 @@ extension Message.Body {
         case .lossCheckRequest: "loss check?"
         case .lossCheckResponse(let response):
             "loss check: acknowledged \(response.acknowledged.text)"
+        case .uses(let bytes): "uses, \(bytes.count) bytes"
         case .readRequest(let request): "read \(request.id)?"
         case .readResponse(let response):
             "read \(response.id): \(response.commit?.text ?? "refused")"

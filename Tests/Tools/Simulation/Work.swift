@@ -47,6 +47,8 @@ struct ClientRequest {
     var committedAtArrival = LogIndex.zero
     /// When it was last submitted to the replica.
     var submittedAt: UInt64 = 0
+    /// What its reply counts as a use.
+    var unloggedUse: MachineTime?
 
     func request(at level: ClusterLevel) -> Request {
         let request = level >= .fourth ? requestWithPlaces : work.request

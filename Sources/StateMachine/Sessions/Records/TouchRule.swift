@@ -10,6 +10,9 @@
 // `use + idle`. Otherwise the use logs a touch first. So the idle deadline is always between
 // `use + idle` and `use + idle + g`. The rule reads only the record, so every leader makes the same
 // decision.
+//
+// A touch makes its validation wait for the disks. So younger uses are logged ahead of need, in
+// batches (`Uses`) on which no reply depends. Only a use after a pause of about g then waits.
 
 package import Keyspace
 
@@ -55,5 +58,12 @@ package struct TouchRule: Equatable {
     /// Whether a use at `now` must be logged.
     package func isTouchDue(lastTouch: MachineTime, now: MachineTime) -> Bool {
         idle > .zero && now.duration(since: lastTouch) >= granularity
+    }
+
+    /// Whether a use at `now` belongs into a batch.
+    func isWorthLogging(lastTouch: MachineTime, now: MachineTime) -> Bool {
+        idle > .zero
+            && now.duration(since: lastTouch).count
+                >= min(granularity.count / 4, Limits.touchGranularity.count)
     }
 }

@@ -282,7 +282,7 @@ extension Simulator {
         _ node: SimNode,
         _ process: Process
     ) {
-        guard let request = process.requests.removeValue(forKey: token) else { return }
+        guard var request = process.requests.removeValue(forKey: token) else { return }
         switch answer {
         case .applied(.refused(.forgotten)), .applied(.refused(.overtaken)):
             sendReply(.unknown, to: request)
@@ -301,6 +301,7 @@ extension Simulator {
             let reply = request.work.reply(from: process.replica.machine)
             checkReadAndQueueReply(reply, to: request, validUntil, node, process)
         case .validated(let validation, let validUntil):
+            request.unloggedUse = validation.unloggedUse
             let reply = request.work.reply(to: validation)
             checkReadAndQueueReply(reply, to: request, validUntil, node, process)
         case .redirect(let leader): sendReply(.redirect(leader), to: request)
@@ -357,6 +358,10 @@ extension Simulator {
             counts[.lapsedLeases] += 1
             process.inbox.append(.request(request))
             return
+        }
+        if let time = request.unloggedUse, case .validate(let proof) = request.work.request {
+            counts[.notedUses] += 1
+            process.replica.noteUse(of: proof.handle, at: time)
         }
         sendReply(reply, to: request)
     }
