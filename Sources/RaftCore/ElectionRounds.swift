@@ -11,8 +11,12 @@ extension RaftNode {
     private var retryTicks: Int { max(1, configuration.electionTicks / 5) }
 
     /// Called each tick. A voter that has not answered is not asked again: it may be down for long.
+    /// Nor is one that still refuses when it would have missed the same leader, as it refuses a
+    /// removed node forever.
     mutating func repeatRefusedPreVotes(_ effects: inout Effects) {
+        ticksWithoutLeader = leader == nil ? ticksWithoutLeader + 1 : 0
         guard role == .preCandidate, canStore, !electionHints.campaignsLast,
+            ticksWithoutLeader <= 3 * configuration.electionTicks,
             electionElapsed > 0, electionElapsed.isMultiple(of: retryTicks)
         else { return }
         let request = PreVoteRequest(proposedTerm: term.next, last: log.last)

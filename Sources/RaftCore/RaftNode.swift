@@ -61,6 +61,7 @@ package struct RaftNode: Sendable {
     /// Ticks since the last message from the leader or the last reset of the election timer. On a
     /// leader: ticks since the last quorum check.
     var electionElapsed = 0
+    var ticksWithoutLeader = 0
     /// The randomized election timeout, redrawn whenever the timer is reset (section 5.2).
     var electionTimeout: Int
     var random: SplitMix64

@@ -31,6 +31,20 @@ struct ElectionRoundTests {
         #expect(cluster[2].isLeader)
     }
 
+    @Test("a voter that keeps its leader is asked only once in each timeout")
+    func refusedForever() {
+        var cluster = leaderless(seed: 1, asking: [2])
+        func requests(in ticks: Int) -> Int {
+            (0..<ticks).reduce(0) { count, _ in
+                cluster.settle()
+                cluster.tick(NodeID(2), count: 1)
+                return count + cluster.network.count { $0.to == NodeID(3) }
+            }
+        }
+        #expect(requests(in: 30) > 10)
+        #expect(5...10 ~= requests(in: 100))
+    }
+
     @Test("of two nodes that ask at once, one gives way")
     func simultaneous() {
         var cluster = leaderless(seed: 1, asking: [2, 3])
