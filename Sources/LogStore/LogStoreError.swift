@@ -110,8 +110,11 @@ extension Damage {
     /// - data that no other node can replace, such as this node's identity and votes.
     package var isDiskFault: Bool {
         switch self {
-        case .missingFile, .shorterThanDurable, .otherHistory, .missingRow, .brokenChain, .start,
-            .sidecarBehind, .noSnapshot, .database, .unreadable:
+        // Without the sidecar, the node cannot check that its votes are up to date.
+        case .missingFile(let path):
+            ![DataDirectory.identityName, DataDirectory.sidecarName].contains(where: path.hasSuffix)
+        case .shorterThanDurable, .otherHistory, .missingRow, .brokenChain, .start, .sidecarBehind,
+            .noSnapshot, .database, .unreadable:
             true
         case .row(_, let error), .snapshot(_, let error):
             error == .checksumMismatch || error == .truncated
@@ -167,9 +170,12 @@ extension LogStoreError: CustomStringConvertible {
                 + "(\(error)). Use another copy of it."
         case .damage(let damage):
             "\(damage) This node may have forgotten a vote or an acknowledged entry and must not "
-                + "vote. Keep the directory, check the disk, and start again: if other nodes have "
-                + "the log, the node gets it from them and logs that. If it stops like this again, "
-                + "replace it with a node that has a new id ('holdfast members replace'); if there "
+                + "vote. Keep the directory, and check the disk. "
+                + (damage.isDiskFault
+                    ? "Start again: if other nodes have the log, the node gets it from them and "
+                        + "logs that. If it stops like this again, replace "
+                    : "Other nodes cannot repair this. Replace ")
+                + "it with a node that has a new id ('holdfast members replace'); if there "
                 + "are no other nodes, create a new cluster from a backup ('holdfast restore'). "
                 + "Never start it with an empty directory under its old id."
         case .io(let call, let reason):

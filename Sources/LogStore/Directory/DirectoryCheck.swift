@@ -105,12 +105,10 @@ package struct DirectoryCheck {
         try checkVotes(identity, isJournalValid: groups != nil)
     }
 
-    /// Records a finding. Changes `.repaired` to `.refused` if the damage is not a disk fault, or
-    /// if the sidecar is missing: without it, the node cannot check that its votes are up to date.
+    /// Records a finding. Changes `.repaired` to `.refused` if the damage is not a disk fault.
     /// `checkVotes` may make the same change later.
     private mutating func addFinding(_ damage: Damage, _ consequence: DirectoryReport.Consequence) {
-        let isSidecarMissing = damage == .missingFile(path + DataDirectory.sidecarName)
-        let isRefused = consequence == .repaired && (!damage.isDiskFault || isSidecarMissing)
+        let isRefused = consequence == .repaired && !damage.isDiskFault
         report.findings.append(
             .init(damage: damage, consequence: isRefused ? .refused : consequence)
         )
