@@ -1,5 +1,6 @@
 // Answers one HTTP request for the proxy's metrics or health, and closes the connection.
 
+import ClusterStatus
 import NIOCore
 import ProxyCore
 
@@ -30,7 +31,7 @@ final class StatusHandler: ChannelInboundHandler {
             .map { String(decoding: $0, as: UTF8.self) }
         let (status, body) = response(to: words.dropFirst().first ?? "")
         let text =
-            "HTTP/1.1 \(status)\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n"
+            "HTTP/1.1 \(status)\r\nContent-Type: \(MetricsOutput.type)\r\n"
             + "X-Content-Type-Options: nosniff\r\nContent-Length: \(body.utf8.count)\r\n"
             + "Connection: close\r\n\r\n\(words.first == "HEAD" ? "" : body)"
         let channel = context.channel
@@ -54,36 +55,37 @@ final class StatusHandler: ChannelInboundHandler {
 
     private var metrics: String {
         let counts = proxy.counts
-        let plain: [(name: String, help: String, value: Int)] = [
+        let gauges = [
             ("ready", "Whether a request would be served.", proxy.unreadyReason == nil ? 1 : 0),
             ("numbering", "Whether writes can be repeated.", proxy.isNumbering ? 1 : 0),
             ("clients", "Open connections of clients.", counts.clients),
+            ("idle_links", "Connections to nodes that wait for a client.", proxy.idleLinkCount),
+            ("held_bytes", "Requests and replies in memory.", counts.heldBytes),
+        ]
+        let counters = [
             ("clients_total", "Accepted connections.", counts.acceptedClients),
             ("refused_clients_total", "Connections beyond the limit.", counts.refusedClients),
-            ("idle_links", "Connections to nodes that wait for a client.", proxy.idleLinkCount),
             ("links_total", "Connections to nodes that were opened.", counts.openedLinks),
-            ("held_bytes", "Requests and replies in memory.", counts.heldBytes),
             ("requests_total", "Requests of clients.", counts.requests),
             ("repeats_total", "Requests that were sent again.", counts.repeats),
             ("failures_total", "Requests that no node has served in time.", counts.failures),
             ("unknown_outcomes_total", "Writes with an unknown outcome.", counts.unknownOutcomes),
             ("pauses_total", "Times that a client has waited for 250 ms.", counts.pauses),
         ]
-        let moves = ProxyCounts.Move.allCases.map {
-            ("{cause=\"\($0.rawValue)\"}", counts.moves[$0, default: 0])
+        let prefix = "holdfast_proxy_"
+        var output = MetricsOutput()
+        for (name, help, value) in gauges { output.gauge(prefix + name, help, value) }
+        for (name, help, value) in counters { output.counter(prefix + name, help, value) }
+        output.family(prefix + "moves_total", .counter, "Times that a client has left its node.") {
+            for cause in ProxyCounts.Move.allCases {
+                $0.sample(["cause": cause.rawValue], counts.moves[cause, default: 0])
+            }
         }
-        let nodes = proxy.nodes.map { ("{node=\"\($0.id)\"}", $0.problem == nil ? 1 : 0) }
-        let labeled = [
-            ("moves_total", "Times that a client has left its node.", moves),
-            ("node_usable", "Whether new links may go to the node.", nodes),
-        ]
-        return (plain.map { ($0.name, $0.help, [("", $0.value)]) } + labeled).map(lines).joined()
-    }
-
-    private func lines(_ short: String, _ help: String, _ samples: [(String, Int)]) -> String {
-        let name = "holdfast_proxy_\(short)"
-        let type = name.hasSuffix("_total") ? "counter" : "gauge"
-        return "# HELP \(name) \(help)\n# TYPE \(name) \(type)\n"
-            + samples.map { "\(name)\($0) \($1)\n" }.joined()
+        output.family(prefix + "node_usable", .gauge, "Whether new links may go to the node.") {
+            for node in proxy.nodes {
+                $0.sample(["node": "\(node.id)"], node.problem == nil ? 1 : 0)
+            }
+        }
+        return output.text
     }
 }
