@@ -495,7 +495,9 @@ struct SealedStoreTests {
         }
         let (head, context) = try #require(keys.begin(purpose: SnapshotSeal.purpose))
         let seal = SnapshotSeal(context, header: [1, 2, 3])
-        let box = seal.encrypt(row[...], number: 4)
+        var sealed = ByteWriter()
+        seal.encrypt(row[...], number: 4, into: &sealed)
+        let box = sealed.bytes
         #expect(try seal.decrypt(box[...], number: 4) == row)
         #expect(throws: DecodeError.checksumMismatch) {
             _ = try seal.decrypt(box[...], number: 5)

@@ -29,12 +29,14 @@ struct ChainHash {
     private var v3: UInt64
 
     /// Returns the chain value of `bytes`.
-    static func value(of bytes: [UInt8]) -> ChainValue {
+    static func value(of bytes: [UInt8]) -> ChainValue { value(of: bytes[...]) }
+
+    static func value(of bytes: ArraySlice<UInt8>) -> ChainValue {
         // The key is "Holdfast" and "log chai" in ASCII.
         hash(bytes, key: (0x486f_6c64_6661_7374, 0x6c6f_6720_6368_6169))
     }
 
-    static func hash(_ bytes: [UInt8], key: (UInt64, UInt64)) -> ChainValue {
+    static func hash(_ bytes: ArraySlice<UInt8>, key: (UInt64, UInt64)) -> ChainValue {
         bytes.withUnsafeBytes { buffer in
             var state = ChainHash(key)
             var offset = 0
@@ -102,7 +104,7 @@ extension ChainMark {
 extension ChainValue {
     /// Returns the hash of this value and `block`. Snapshots chain their sections with it.
     func continued(by block: ArraySlice<UInt8>) -> ChainValue {
-        let blockHash = ChainHash.value(of: Array(block))
+        let blockHash = ChainHash.value(of: block)
         var writer = ByteWriter(capacity: 32)
         for word in [high, low, blockHash.high, blockHash.low] { writer.write(word) }
         return ChainHash.value(of: writer.bytes)

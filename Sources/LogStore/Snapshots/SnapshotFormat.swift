@@ -110,28 +110,23 @@ enum SnapshotFormat {
         _ seal: SnapshotSeal? = nil,
         number: UInt64 = 0
     ) -> [UInt8] {
-        if let seal {
-            let ciphertext = seal.encrypt(section, number: number)
-            return prependFrame(.sealed, to: ciphertext[...], originalCount: section.count)
-        }
-        guard let compressed = LZ4Block.compress(section) else {
-            return prependFrame(.uncompressed, to: section, originalCount: section.count)
-        }
-        return prependFrame(.compressed, to: compressed[...], originalCount: section.count)
-    }
-
-    private static func prependFrame(
-        _ kind: Kind,
-        to bytes: ArraySlice<UInt8>,
-        originalCount: Int
-    ) -> [UInt8] {
-        var writer = ByteWriter(capacity: frameBytes + bytes.count)
+        let compressed = seal == nil ? LZ4Block.compress(section) : nil
+        let kind: Kind = seal != nil ? .sealed : compressed != nil ? .compressed : .uncompressed
+        let count = seal != nil ? section.count + SealingContext.tagByteCount : compressed?.count
+        var writer = ByteWriter(capacity: frameBytes + (count ?? section.count))
         writer.write(kind.rawValue)
-        writer.write(UInt32(bytes.count))
-        writer.write(UInt32(originalCount))
+        writer.write(UInt32(count ?? section.count))
+        writer.write(UInt32(section.count))
         let seed = CRC32C.checksum(writer.bytes)
-        writer.write(CRC32C.checksum(bytes, seed: seed))
-        writer.write(bytes)
+        // For the checksum.
+        writer.write(UInt32(0))
+        if let seal {
+            seal.encrypt(section, number: number, into: &writer)
+        } else {
+            writer.write(compressed?[...] ?? section)
+        }
+        let checksum = CRC32C.checksum(writer.bytes[frameBytes...], seed: seed)
+        writer.overwrite(checksum, at: frameBytes - 4)
         return writer.bytes
     }
 

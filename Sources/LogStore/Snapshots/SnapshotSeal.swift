@@ -19,8 +19,10 @@ struct SnapshotSeal {
         self.header = header
     }
 
-    func encrypt(_ section: ArraySlice<UInt8>, number: UInt64) -> [UInt8] {
-        context.seal(section, number: number, associated: header[...])
+    func encrypt(_ section: ArraySlice<UInt8>, number: UInt64, into writer: inout ByteWriter) {
+        header.withUnsafeBytes {
+            context.seal(section, number: number, associated: $0, into: &writer)
+        }
     }
 
     func decrypt(

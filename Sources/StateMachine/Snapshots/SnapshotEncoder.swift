@@ -18,6 +18,10 @@ package struct SnapshotEncoder: Sendable {
     /// The digest sum of the records written so far.
     private var digestSum: UInt64 = 0
     private var isDone = false
+    /// The last section. Its storage serves the next, if the caller has released it.
+    private var buffer = ByteWriter()
+
+    private static let fullBytes = SnapshotFormat.frameBytes + Limits.snapshotSectionBytes
 
     /// Creates an encoder. Copying the state machine is cheap, because its pages are copy-on-write.
     package init(_ machine: StateMachine) { self.machine = machine }
@@ -31,7 +35,11 @@ package struct SnapshotEncoder: Sendable {
     package mutating func next() -> [UInt8]? {
         guard !isDone else { return nil }
         let tag = stage
-        var body = ByteWriter(capacity: Limits.snapshotSectionBytes + 1_024)
+        var body = exchange(&buffer, with: ByteWriter())
+        body.removeAll()
+        body.write(tag.rawValue)
+        // For the length and the checksum.
+        body.write(UInt64(0))
         switch tag {
         case .header: writeHeader(&body)
         case .records: writeRecords(&body)
@@ -45,7 +53,12 @@ package struct SnapshotEncoder: Sendable {
             body.write(machine.digest.rawValue)
             isDone = true
         }
-        return Self.framed(tag, body.bytes)
+        let seed = CRC32C.checksum(CollectionOfOne(tag.rawValue))
+        let checksum = CRC32C.checksum(body.bytes[SnapshotFormat.frameBytes...], seed: seed)
+        body.overwrite(UInt32(body.count - SnapshotFormat.frameBytes), at: 1)
+        body.overwrite(checksum, at: 5)
+        buffer = body
+        return body.bytes
     }
 
     private mutating func writeHeader(_ body: inout ByteWriter) {
@@ -81,7 +94,7 @@ package struct SnapshotEncoder: Sendable {
     }
 
     private mutating func writeRecords(_ body: inout ByteWriter) {
-        while position < machine.records.slots, body.count < Limits.snapshotSectionBytes {
+        while position < machine.records.slots, body.count < Self.fullBytes {
             let id = RecordID(position)
             let payload = machine.records.payload(id)
             body.writeLengthPrefixed(payload[...])
@@ -99,7 +112,7 @@ package struct SnapshotEncoder: Sendable {
     }
 
     private mutating func writeFree(_ body: inout ByteWriter) {
-        while position < machine.records.free.count, body.count < Limits.snapshotSectionBytes {
+        while position < machine.records.free.count, body.count < Self.fullBytes {
             body.writeVarint(UInt64(machine.records.free[position]))
             position += 1
         }
@@ -109,7 +122,7 @@ package struct SnapshotEncoder: Sendable {
 
     private mutating func writeTimers(_ body: inout ByteWriter) {
         let wheel = machine.records.wheel
-        while slot < TimerWheel.slotCount, body.count < Limits.snapshotSectionBytes {
+        while slot < TimerWheel.slotCount, body.count < Self.fullBytes {
             let run = nextRun(in: wheel)
             guard !run.timers.isEmpty else { continue }
             body.writeCount(run.slot)
@@ -123,7 +136,7 @@ package struct SnapshotEncoder: Sendable {
 
     private mutating func writeEvents(_ body: inout ByteWriter) {
         let chunks = machine.events.chunks
-        while position < chunks.count, body.count < Limits.snapshotSectionBytes {
+        while position < chunks.count, body.count < Self.fullBytes {
             body.writeLengthPrefixed(chunks[position].bytes[...])
             position += 1
         }
@@ -134,7 +147,7 @@ package struct SnapshotEncoder: Sendable {
 
     private mutating func writeSenders(_ body: inout ByteWriter) {
         let senders = machine.receipts[0].senders
-        while position < senders.count, body.count < Limits.snapshotSectionBytes {
+        while position < senders.count, body.count < Self.fullBytes {
             senders[position].encode(into: &body)
             position += 1
         }
@@ -153,7 +166,7 @@ package struct SnapshotEncoder: Sendable {
         let next = machine.keyspace.sessionKeys.encodeMarks(
             from: position,
             into: &body,
-            bytes: Limits.snapshotSectionBytes
+            bytes: Self.fullBytes
         )
         position = next ?? 0
         if next == nil { stage = stageAfterMarks }
@@ -182,16 +195,6 @@ package struct SnapshotEncoder: Sendable {
         timer = cursor
         if cursor == nil { slot += 1 }
         return (runSlot, timers)
-    }
-
-    private static func framed(_ tag: SnapshotSection, _ body: [UInt8]) -> [UInt8] {
-        var frame = ByteWriter(capacity: SnapshotFormat.frameBytes + body.count)
-        frame.write(tag.rawValue)
-        frame.write(UInt32(body.count))
-        let seed = CRC32C.checksum(CollectionOfOne(tag.rawValue))
-        frame.write(CRC32C.checksum(body, seed: seed))
-        frame.write(body)
-        return frame.bytes
     }
 }
 
