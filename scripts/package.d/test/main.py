@@ -14,6 +14,7 @@ import disaster
 import install
 import kubernetes
 import manifests
+import proxy
 import service
 from common import ROOT, Failed, Paths, log, run
 
@@ -28,6 +29,7 @@ STAGES: dict[str, Callable[[Paths], str]] = {
     "first-login": install.first_login,
     "archive": install.archive,
     "service": service.operate,
+    "proxy": proxy.check,
     "upgrade": service.upgrade,
     "reinstall": service.reinstall,
     "disaster": disaster.check,
