@@ -25,6 +25,8 @@ class Tally:
     user: User
     served: int = 0
     failed: int = 0
+    # Failed at a restart below cluster level 6, where the proxy cannot repeat a write.
+    in_doubt: int = 0
     logouts: int = 0
     lost_updates: int = 0
     revived: int = 0
@@ -70,33 +72,56 @@ def wait_until_all_are_served(tallies: list[Tally], problem: str) -> None:
     wait_until(lambda: all(tally.logouts or tally.served >= goal for tally, goal in goals), problem)
 
 
-def crash(cluster: Cluster, nodes: list[str], sick: list[str], users: dict[str, list[User]]) -> dict[str, dict[str, int]]:
+def crash(cluster: Cluster, nodes: list[str], sick: list[str], everybody: list[Tally]) -> None:
+    for node in nodes:
+        say(f"  killing {node}{', the master' * (node == cluster.master())}")
+        cluster.crash(node)
+        time.sleep(DOWN_SECONDS)
+        wait_until_all_are_served(everybody, f"some users are not served without {node}")
+        cluster.restart(node)
+        cluster.recover(node)
+        time.sleep(RETURN_SECONDS)
+    faults: dict[str, Fault] = {"freezing": cluster.frozen, "cutting off": cluster.cut_off, "slowing": cluster.slowed}
+    for node, (what, fault) in itertools.product(sick, faults.items()):
+        say(f"  {what} {node}{', the master' * (node == cluster.master())}")
+        with fault(node):
+            for tally in everybody[::2]:
+                tally.is_leaving = True
+            time.sleep(FAULT_SECONDS)
+        cluster.recover(node)
+        time.sleep(RETURN_SECONDS)
+        wait_until_all_are_served(everybody, f"some users are not served after {what} {node}")
+
+
+def upgrade(cluster: Cluster, everybody: list[Tally]) -> None:
+    """The nodes must run the last release."""
+    for node in cluster.ports:
+        say(f"  upgrading {node}{', the master' * (node == cluster.master())}")
+        for tally in everybody[::2]:
+            tally.is_leaving = True
+        cluster.recover(node)
+        time.sleep(RETURN_SECONDS)
+        for tally in everybody:
+            if tally.failed:
+                tally.failed -= 1
+                tally.in_doubt += 1
+    cluster.tool("upgrade finalize")
+    # The proxy then numbers its writes.
+    time.sleep(RETURN_SECONDS)
+    crash(cluster, [cluster.master()], [], everybody)
+
+
+def under_load(users: dict[str, list[User]], disturb: Callable[[list[Tally]], None]) -> dict[str, dict[str, int]]:
     """Returns the totals of each application. Its users must be logged in."""
     tallies = {name: [Tally(user) for user in users[name]] for name in users}
     everybody = [tally for group in tallies.values() for tally in group]
     stop = threading.Event()
+    say(f"load on {', '.join(users)}")
     with concurrent.futures.ThreadPoolExecutor(len(everybody)) as pool:
         futures = [pool.submit(tally.browse, stop) for tally in everybody]
         try:
-            wait_until_all_are_served(everybody, "some users are not served before the first kill")
-            for node in nodes:
-                say(f"  killing {node}{', the master' * (node == cluster.master())}, under {', '.join(users)}")
-                cluster.crash(node)
-                time.sleep(DOWN_SECONDS)
-                wait_until_all_are_served(everybody, f"some users are not served without {node}")
-                cluster.restart(node)
-                cluster.recover(node)
-                time.sleep(RETURN_SECONDS)
-            faults: dict[str, Fault] = {"freezing": cluster.frozen, "cutting off": cluster.cut_off, "slowing": cluster.slowed}
-            for node, (what, fault) in itertools.product(sick, faults.items()):
-                say(f"  {what} {node}{', the master' * (node == cluster.master())}, under {', '.join(users)}")
-                with fault(node):
-                    for tally in everybody[::2]:
-                        tally.is_leaving = True
-                    time.sleep(FAULT_SECONDS)
-                cluster.recover(node)
-                time.sleep(RETURN_SECONDS)
-                wait_until_all_are_served(everybody, f"some users are not served after {what} {node}")
+            wait_until_all_are_served(everybody, "some users are not served before the first fault")
+            disturb(everybody)
             wait_until_all_are_served(everybody, "some users are not served after the last restart")
         finally:
             stop.set()
@@ -104,5 +129,5 @@ def crash(cluster: Cluster, nodes: list[str], sick: list[str], users: dict[str, 
         future.result()
     for tally in everybody:
         tally.revived = sum(map(is_valid, tally.ended))
-    fields = ("served", "failed", "logouts", "lost_updates", "revived")
+    fields = ("served", "failed", "in_doubt", "logouts", "lost_updates", "revived")
     return {name: {field: sum(getattr(tally, field) for tally in tallies[name]) for field in fields} for name in users}

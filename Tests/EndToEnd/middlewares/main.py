@@ -2,6 +2,7 @@
 import argparse
 import contextlib
 import copy
+import functools
 import json
 import pathlib
 import shutil
@@ -9,14 +10,14 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Container, Iterator
+from collections.abc import Callable, Container, Iterator
 from typing import Any
 
 import guide
 import stores
 from applications import APPLICATIONS, USERS, Site
 from compare import Servers
-from crashes import crash
+from crashes import Tally, crash, under_load, upgrade
 from harness import Failed, expect, say
 from races import Race, log_out_everywhere, login_with_old_cookie, next_login
 from replays import REPLAYS, RULES
@@ -26,7 +27,9 @@ FIRST_PORT = 18001
 # Applications under load at once. More would only wait for the processor, with fewer commands in flight.
 BATCH = 3
 # The middlewares that take part in each phase.
-PHASES = {"replay": [*REPLAYS], "race": [*APPLICATIONS], "crashes": [*APPLICATIONS], "spread": [*REPLAYS, *APPLICATIONS]}
+PHASES = {"replay": [*REPLAYS], "spread": [*REPLAYS, *APPLICATIONS]} | {
+    phase: [*APPLICATIONS] for phase in ("race", "crashes", "upgrade")
+}
 
 
 def stored_keys() -> set[bytes]:
@@ -178,22 +181,20 @@ class Run:
                     self.record(name, "login with the old cookie", login_with_old_cookie(new_user(name, "carol")))
                     self.check_recipe(name, store, "with the rule")
 
-    def crashes(self, cluster: stores.Cluster, names: list[str]) -> None:
+    def load(self, phase: str, names: list[str], disturb: Callable[[list[Tally]], None]) -> None:
         users = {}
         for name in self.passing(names):
-            with self.step("before the crashes", name):
+            with self.step(f"before the {phase}", name):
                 crowd = [new_user(name, f"user{number}") for number in range(USERS)]
                 for user in crowd:
                     user.log_in()
                 users[name] = crowd
         if not users:
             return
-        nodes = [cluster.master()] if self.options.short else list(stores.NODES)
-        sick = [] if self.options.short else nodes
         # A failure here ends the run: a node may be down.
-        for name, totals in crash(cluster, nodes, sick, users).items():
-            self.results[name] |= {"users": USERS, "kills": len(nodes), "freezes": len(sick), **totals}
-            with self.step("crashes", name):
+        for name, totals in under_load(users, disturb).items():
+            self.results[name][phase] = totals
+            with self.step(phase, name):
                 # Only the proxy repeats requests.
                 expect(not totals["failed"] or name == "django-sentinel", f"{totals['failed']} requests have failed")
                 expect(not totals["logouts"], f"{totals['logouts']} of {USERS} users are logged out")
@@ -208,9 +209,20 @@ class Run:
             if "race" in self.options.phases:
                 self.race(cluster, "holdfast", names, kills_leader=False)
             if "crashes" in self.options.phases:
-                self.crashes(cluster, names)
+                nodes, sick = ([cluster.master()], []) if self.options.short else ([*stores.NODES], [*stores.NODES])
+                self.load("crashes", names, functools.partial(crash, cluster, nodes, sick))
             if "race" in self.options.phases and not self.options.short:
                 self.race(cluster, "holdfast", names, kills_leader=True)
+
+    def through_upgrade(self, names: list[str]) -> None:
+        cluster = stores.Cluster(self.options.binaries, self.work / f"upgrade-{names[0]}", is_spread=False, can_cut=False)
+        with cluster.running(self.options.released / "holdfastd"), contextlib.ExitStack() as stack:
+            # That release lists its members only for a monitor.
+            stack.enter_context(cluster.proxy(has_config=True))
+            for name in names:
+                with self.step("on the last release", name):
+                    self.start_and_check(name, "released", stack, cluster)
+            self.load("upgrade", names, functools.partial(upgrade, cluster))
 
     def on_spread(self, cluster: stores.Cluster) -> None:
         self.replay(cluster)
@@ -241,6 +253,10 @@ class Run:
                 with cluster.proxy():
                     for start in range(0, len(names), BATCH):
                         self.on_holdfast(cluster, names[start : start + BATCH])
+        if "upgrade" in phases:
+            names = self.passing(APPLICATIONS)
+            for start in range(0, len(names), BATCH):
+                self.through_upgrade(names[start : start + BATCH])
         if "spread" in phases:
             with self.cluster(is_spread=True) as cluster:
                 self.on_spread(cluster)
@@ -252,10 +268,10 @@ def describe(result: dict[str, Any]) -> str:
     lines = [", ".join(result.get("holdfast", []))]
     if "replies" in result:
         lines.append(f"replayed: {result['replies']} replies match")
-    if "kills" in result:
+    for phase in filter(result.get, ("crashes", "upgrade")):
         lines.append(
-            "kills {kills}, freezes, cuts and slow spells {freezes} each, requests served {served}, failed {failed}, "
-            "logouts {logouts}, lost updates {lost_updates}, undone logouts {revived}".format(**result)
+            "{}: requests served {served}, failed {failed}, in doubt below level 6 {in_doubt}, logouts {logouts}, "
+            "lost updates {lost_updates}, undone logouts {revived}".format(phase, **result[phase])
         )
     lines.append(", ".join(f"{column}: {found}" for column, found in result.get("table", {}).items()))
     return "; ".join(filter(None, lines))
@@ -268,6 +284,7 @@ def main() -> int:
     parser.add_argument("names", nargs="+")
     parser.add_argument("--skip", action="append", default=[])
     parser.add_argument("--phases", nargs="+", choices=PHASES, required=True)
+    parser.add_argument("--released", type=pathlib.Path)
     parser.add_argument("--short", action="store_true")
     parser.add_argument("--own-network", action="store_true")
     parser.add_argument("--json", action="store_true")

@@ -25,14 +25,16 @@
 #              killed between logout and save. Then the same browser logs in again. django, flask, flask-login and
 #              express also run docs/guides/log-out-everywhere.md, with the slow request on another device.
 #   crashes    each node is killed in turn under twelve users per application, and then frozen, cut off and slowed while half
-#              of them log out. After each fault it is restarted as for an upgrade. No request may fail, no other user be
-#              logged out, and no acknowledged update or logout be undone. It needs root, for a network of its own.
+#              of them log out. After each fault it is restarted. No request may fail, no other user be logged out, and no
+#              acknowledged update or logout be undone. It needs root, for a network of its own.
+#   upgrade    the same holds while nodes of the last release are upgraded in turn, and the level is raised. Before that,
+#              each restart may fail a user's write in flight. That release is built from git, or in HOLDFAST_RELEASED_BIN.
 #   spread     the replays and the race on four nodes with three replicas and a spread database
 #
 # Without names or phases it runs all, which takes about half an hour. These ports of 127.0.0.1 must be free: 16379,
 # 16380, 17101 to 17504, and 18000 to 18020.
 #
-#   short      django-sentinel, pyramid, phpredis-locking and all replays, without the phase spread, and with one kill in all
+#   short      django-sentinel, pyramid, phpredis-locking and all replays, without upgrade and spread, and with one kill in all
 #   --install  only installs
 #   --json     one object on standard output
 #
@@ -41,7 +43,7 @@
 real=(django django-redis django-sentinel flask flask-login pyramid cherrypy phpredis phpredis-locking symfony laravel
     redis-rack rails devise express oauth2-proxy gitea mediawiki)
 replayed=(spring spring-indexed aspnet-8 aspnet-9 aspnet-keys authelia magento redisson connect-redis)
-default_phases=(replay race crashes spread)
+default_phases=(replay race crashes upgrade spread)
 names=() phases=() options=() only_install=''
 for argument in "$@"; do
     case $argument in
@@ -51,7 +53,7 @@ for argument in "$@"; do
             names+=(django-sentinel pyramid phpredis-locking "${replayed[@]}")
             options+=(--short) default_phases=(replay race crashes)
             ;;
-        replay | race | crashes | spread) phases+=("$argument") ;;
+        replay | race | crashes | upgrade | spread) phases+=("$argument") ;;
         *)
             printf '%s\n' "${real[@]}" "${replayed[@]}" | grep -xF -- "$argument" >/dev/null \
                 || wrong "unknown argument '$argument'"
@@ -99,6 +101,10 @@ for name in "${conda[@]}"; do
     [ -x "$TOOLS/$name/bin/$name" ] || install_conda "$TOOLS/$name" "$name"
 done
 [ -z "$only_install" ] || exit 0
+if [[ " ${phases[*]} " = *" upgrade "* ]]; then
+    released=$(released_programs) || die "the phase upgrade needs the last release"
+    options+=(--released "$released")
+fi
 
 if [[ " ${phases[*]} " = *" crashes "* && " ${options[*]} " != *" --short "* ]]; then
     [ "$(id -u)" -eq 0 ] || die "the phase crashes needs root; name the other phases, or 'short'"
