@@ -27,11 +27,13 @@ COLUMNS = {
     "rate": "highest rate", "p50": "p50 ms", "p99": "p99 ms", "microseconds": "CPU µs", "peer-bytes": "to peers",
     "disk-bytes": "to a disk",
 }
+# The default granularity, and that of the guides.
+POLICIES = {"sessions": "--idle 30m", "touch 5m": "--idle 26m --touch 5m"}
 Worker = Pages | Sessions
 
 
 @contextlib.contextmanager
-def serving(options: argparse.Namespace, name: str, has_users: bool) -> Iterator[tuple[Any, Callable[[], Connection]]]:
+def serving(options: argparse.Namespace, name: str, policy: str) -> Iterator[tuple[Any, Callable[[], Connection]]]:
     """Yields a new server, and a function that connects to it. Its first node leads database 0."""
     with tempfile.TemporaryDirectory(dir=options.work) as folder:
         work = pathlib.Path(folder)
@@ -40,15 +42,15 @@ def serving(options: argparse.Namespace, name: str, has_users: bool) -> Iterator
             with running(peer):
                 yield peer, lambda: Connection(peer.port)
             return
-        text = options.together.replace("  peers: tls", "  peers: tls" + "\n  clients: tls" * has_users)
+        text = options.together.replace("  peers: tls", "  peers: tls" + "\n  clients: tls" * bool(policy))
         programs = options.against if name == "earlier" else options.binaries
         with running(Cluster(programs, work, name, text + "\nlimits: {max-memory: 256MiB}\n")) as cluster:
             cluster.start().wait_until_balanced()
-            yield cluster, add_users(cluster) if has_users else lambda: Connection(cluster.standalone_port)
+            yield cluster, add_users(cluster, policy) if policy else lambda: Connection(cluster.standalone_port)
 
 
-def add_users(cluster: Cluster) -> Callable[[], Connection]:
-    cluster.tool("policy set web --idle 1800 --places")
+def add_users(cluster: Cluster, policy: str) -> Callable[[], Connection]:
+    cluster.tool(f"policy set web {policy} --places")
     password, file = secrets.token_hex(), cluster.work / "password"
     file.write_text(password)
     cluster.tool("users add web --role app --new-password-file", file)
@@ -103,7 +105,7 @@ def visit(worker: Worker, seconds: float, is_paced: bool) -> list[float]:
 
 def measure_one(options: argparse.Namespace, load: str, name: str) -> Figures:
     seconds = options.seconds or SECONDS
-    with serving(options, name, load == "sessions") as (server, connect), ThreadPoolExecutor(WORKERS) as pool:
+    with serving(options, name, POLICIES.get(load, "")) as (server, connect), ThreadPoolExecutor(WORKERS) as pool:
         def create(number: int) -> Worker:
             if load in MIXES:
                 return Pages(connect(), number, load)
@@ -122,12 +124,13 @@ def measure_one(options: argparse.Namespace, load: str, name: str) -> Figures:
         return found | {f"p{share}": round(took[len(took) * share // 100] * 1e3, 1) for share in (50, 99)}
 
 
-def measure(options: argparse.Namespace, loads: tuple[str, ...] = (*MIXES, "sessions")) -> tuple[dict[str, object], list[str]]:
+def measure(options: argparse.Namespace, loads: tuple[str, ...] = (*MIXES, *POLICIES)) -> tuple[dict[str, object], list[str]]:
     cases: list[dict[str, object]] = []
     lines = [f"{'':<24}" + "".join(f"{title:>14}" for title in COLUMNS.values())]
     for load in loads:
         for name in ["redis", *["redisraft"] * bool(options.redisraft), "holdfast", *["earlier"] * bool(options.against)]:
-            if re.search(options.match or "", f"{load} {name}"):
+            is_repeat = load == "touch 5m" and name.startswith("redis")
+            if re.search(options.match or "", f"{load} {name}") and not is_repeat:
                 say(f"{load} on {name} ...")
                 found = measure_one(options, load, name)
                 cases.append(dict(found, load=load, server=name))
