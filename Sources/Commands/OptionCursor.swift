@@ -2,7 +2,7 @@
 //
 //     var option = OptionCursor(frame, from: 3)
 //     while option.next() {
-//         switch option {
+//         switch option.keyword {
 //         case "NOTOUCH": ...
 //         case "IP": ip = try label(frame, option.value())
 //         default: throw .syntax
@@ -48,7 +48,24 @@ struct OptionCursor {
         return frame.equals(index, yes)
     }
 
-    static func ~= (keyword: StaticString, cursor: OptionCursor) -> Bool {
-        cursor.frame.equals(cursor.index, keyword)
+    var keyword: Keyword { frame.withBytes(index, Keyword.init) }
+
+    /// It holds no reference, because a `switch` copies its subject for each case.
+    struct Keyword {
+        private var bytes = SIMD32<UInt8>()
+        private let count: Int
+
+        /// A text that is longer than any keyword counts as empty.
+        fileprivate init(_ text: UnsafeRawBufferPointer) {
+            count = text.count <= bytes.scalarCount ? text.count : 0
+            for index in 0..<count { bytes[index] = text[index] }
+        }
+
+        static func ~= (word: StaticString, keyword: Keyword) -> Bool {
+            word.utf8CodeUnitCount == keyword.count
+                && withUnsafeBytes(of: keyword.bytes) {
+                    UnsafeRawBufferPointer(rebasing: $0[..<keyword.count]).equals(word)
+                }
+        }
     }
 }

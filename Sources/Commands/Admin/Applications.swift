@@ -108,7 +108,7 @@ extension RequestReader {
         let isForced = !frame.count.isMultiple(of: 2) && frame.equals(frame.count - 1, "FORCE")
         var option = OptionCursor(frame, from: 4, to: frame.count - (isForced ? 1 : 0))
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "DATABASES": settings.databases = try databases(frame, option.value())
             case "USER" where settings.users.count < Limits.users:
                 settings.users.append(try userName(frame, option.value()))

@@ -82,7 +82,7 @@ extension RequestReader {
         var query = EventQuery(selection: selection, applications: applications)
         var option = OptionCursor(frame, from: first, to: end)
         while option.next() {
-            switch option {
+            switch option.keyword {
             // Far more than the positions of all groups take.
             case "AFTER": cursorText = Self.excerpt(frame, try option.value(), 128 * 1024)
             case "COUNT":

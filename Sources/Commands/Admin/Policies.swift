@@ -144,7 +144,7 @@ extension RequestReader {
         var command = EndPolicy(name: try policyName(frame, 3))
         var option = OptionCursor(frame, from: 4, to: optionsEnd)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "REQ": command.request = try requestID(frame, option.value())
             default: try read(&option, into: &command.note)
             }
@@ -186,7 +186,7 @@ extension RequestReader {
         var policy = SessionPolicy(name: name, revision: 0)
         var option = OptionCursor(frame, from: 4, to: optionsEnd)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "REVISION":
                 let revision = try integer(frame, option.value())
                 guard revision > 0 else { throw ErrorReply("ERR REVISION must be above 0") }
@@ -216,7 +216,7 @@ extension RequestReader {
         throws(ErrorReply)
     {
         let (frame, value) = (option.frame, try option.value())
-        switch option {
+        switch option.keyword {
         case "IP":
             (policy.binding.ipv4Bits, policy.binding.ipv6Bits) = try addressBits(frame, value)
         case "AGENT":

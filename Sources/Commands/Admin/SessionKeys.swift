@@ -153,7 +153,7 @@ extension RequestReader {
         }
         var option = OptionCursor(frame, from: 4, to: end)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "DB":
                 guard let number = UInt8(exactly: try integer(frame, option.value())),
                     number < Database.selectable

@@ -130,7 +130,7 @@ extension RequestReader {
         var change = ChangeUser(name: try userName(frame, 3))
         var option = OptionCursor(frame, from: 4, to: end)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "ROLE": change.role = try role(frame, option.value())
             case "STATE": change.isEnabled = try option.choose("ON", or: "OFF")
             case "VERIFIER": change.verifier = try verifier(frame, option.value())

@@ -163,7 +163,7 @@ extension RequestReader {
         var filter = ClientFilter(skipsSender: true)
         var option = OptionCursor(frame, from: 2)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "ID":
                 guard let id = frame.integer(try option.value()), id > 0 else {
                     throw ErrorReply("ERR client-id should be greater than 0")

@@ -367,7 +367,7 @@ extension RequestReader {
         hello.isVersionUnknown = hello.version == nil
         var option = OptionCursor(frame, from: 2)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "AUTH" where option.hasValues(2):
                 let user = frame.bytes(try option.value())
                 hello.credentials = Credentials(

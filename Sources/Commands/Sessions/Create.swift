@@ -116,7 +116,7 @@ extension RequestReader {
         var client = ClientInfo()
         var option = OptionCursor(frame, from: 3)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "REFRESH": options.refreshes = true
             case "CHALLENGE": create.isBindable = true
             case "ID":

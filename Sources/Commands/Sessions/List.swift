@@ -37,7 +37,7 @@ extension RequestReader {
         var count = RequestBounds.pageDefault
         var option = OptionCursor(frame, from: 3)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case _ where !option.hasValues(): throw .arity("session|list")
             case "AFTER":
                 guard let cursor = frame.integer(try option.value()).flatMap(UInt64.init(exactly:))

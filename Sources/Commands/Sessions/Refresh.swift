@@ -73,7 +73,7 @@ extension RequestReader {
         refresh.isTentative = true
         var option = OptionCursor(frame, from: 3)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "CONFIRMED": refresh.isTentative = false
             case "AAL": refresh.assurance = try assurance(frame, option.value())
             case "AMR": refresh.methods = try label(frame, option.value())

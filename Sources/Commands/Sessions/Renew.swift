@@ -30,7 +30,7 @@ extension RequestReader {
         )
         var option = OptionCursor(frame, from: 3)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "IDLE": renew.idle = try seconds(frame, option.value(), minimum: 0)
             case "TTL": renew.lifetime = try seconds(frame, option.value(), minimum: 1)
             default: throw .syntax

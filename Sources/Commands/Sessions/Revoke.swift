@@ -46,7 +46,7 @@ extension RequestReader {
         (revoke.family, revoke.application) = (family, application.id)
         var option = OptionCursor(frame, from: 3)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "SUBJECT": revoke.subject = try subject(frame, option.value())[...]
             default: try read(&option, into: &revoke.note)
             }
@@ -59,7 +59,7 @@ extension RequestReader {
         revoke.application = application.id
         var option = OptionCursor(frame, from: 3)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "EXCEPT": revoke.except = try handle(frame, option.value())
             default: try read(&option, into: &revoke.note)
             }
@@ -81,7 +81,7 @@ extension RequestReader {
 
     /// Reads `REASON text` or `BY actor`.
     func read(_ option: inout OptionCursor, into note: inout RevocationNote) throws(ErrorReply) {
-        switch option {
+        switch option.keyword {
         case "REASON": note.reason = try label(option.frame, option.value())
         case "BY": note.actor = try label(option.frame, option.value())
         default: throw .syntax

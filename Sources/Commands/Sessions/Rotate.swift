@@ -34,7 +34,7 @@ extension RequestReader {
         var (client, hasAddress, hasAgent) = (ClientInfo(), false, false)
         var option = OptionCursor(frame, from: 3)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "ID":
                 requestedID = try id(frame, option.value())
                 guard requestedID?.handle.slot == old.handle.slot else {
@@ -53,8 +53,8 @@ extension RequestReader {
                 }
             case "AAL": assurance = try self.assurance(frame, option.value())
             default:
-                if case "IP" = option { hasAddress = true }
-                if case "AGENT" = option { hasAgent = true }
+                if case "IP" = option.keyword { hasAddress = true }
+                if case "AGENT" = option.keyword { hasAgent = true }
                 try read(&option, into: &client)
             }
         }

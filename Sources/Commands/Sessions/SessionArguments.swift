@@ -56,7 +56,7 @@ extension RequestReader {
     /// truncated, and must not fail the request.
     func read(_ option: inout OptionCursor, into client: inout ClientInfo) throws(ErrorReply) {
         let index = try option.value()
-        switch option {
+        switch option.keyword {
         case "IP": client.ip = try label(option.frame, index)
         case "AGENT":
             client.agent = option.frame.bytes(index)[...].prefix(

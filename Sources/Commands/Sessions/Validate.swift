@@ -38,7 +38,7 @@ extension RequestReader {
         var fields = FieldSelection.none
         var option = OptionCursor(frame, from: 3)
         while option.next() {
-            switch option {
+            switch option.keyword {
             case "NOTOUCH": purpose = .peek
             case "CONFIRMED": isTentative = false
             case "GETALL": fields = .all
