@@ -60,6 +60,8 @@ package struct CommandRow: Sendable {
         static var looksUpSession: Traits { Traits(rawValue: 8) }
         /// The gateway runs it for a presented token, and so for a proxy that may only validate.
         package static var servesGateway: Traits { Traits(rawValue: 16) }
+        /// It may leave no receipt, or be logged twice. So a proxy pipelines nothing with it.
+        package static var goesAlone: Traits { Traits(rawValue: 32) }
     }
 
     package private(set) var traits: Traits = []

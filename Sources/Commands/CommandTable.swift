@@ -9,7 +9,7 @@ package enum CommandTable {
     private static let groups: [(name: String, rows: [CommandRow])] =
         RedisCommand.groups.map { ($0.name, $0.commands.map(CommandRow.init)) } + [
             ("pubsub", subscriptions), ("transactions", transactions.map { $0.with(.usesKeys) }),
-            ("scripting", scripts.map { $0.with(.usesKeys) }),
+            ("scripting", scripts.map { $0.with([.usesKeys, .goesAlone]) }),
             ("session", session), ("connection", connection + clients),
             ("server", server + holdfast),
             ("cluster", cluster),

@@ -16,6 +16,8 @@ package struct Envelope: Sendable {
     package var id: ForwardID
     /// Whether an earlier attempt may have taken effect.
     package var isRepeat = false
+    /// A proxy's: the milliseconds from opening the connection to checking that the client waits.
+    package var checkedAt: UInt64 = 0
     /// Empty for commands on keys, which need no random values.
     fileprivate private(set) var seed: [UInt8]
 
@@ -72,34 +74,39 @@ package struct Envelope: Sendable {
     /// Removes a node's envelope from a request; `nil` if it has none.
     package init?(opening frame: inout RequestFrame) throws(ErrorReply) {
         guard frame.count > 2, frame.equals(0, "FORWARDED") else { return nil }
-        try self.init(removingFrom: &frame)
+        try self.init(removingFrom: &frame, isProxys: false)
     }
 
     /// Does the same for a proxy's.
     package init?(openingOnce frame: inout RequestFrame) throws(ErrorReply) {
         guard frame.equals(0, "ONCE"), frame.count > 2 else { return nil }
-        try self.init(removingFrom: &frame)
-        guard !id.isExtended, id.number >> (63 - Self.stepBits) == 0 else { throw .syntax }
+        try self.init(removingFrom: &frame, isProxys: true)
+        guard !id.isExtended, (id.number | checkedAt) >> (63 - Self.stepBits) == 0 else {
+            throw .syntax
+        }
     }
 
-    private init(removingFrom frame: inout RequestFrame) throws(ErrorReply) {
+    private init(removingFrom frame: inout RequestFrame, isProxys: Bool) throws(ErrorReply) {
         var reader = ByteReader(frame.bytes(1))
-        guard var id = try? ForwardID(from: &reader), let flags = try? reader.readUInt8(),
+        guard let checkedAt = isProxys ? try? reader.readUInt64() : 0,
+            var id = try? ForwardID(from: &reader), let flags = try? reader.readUInt8(),
             flags <= Self.repeatFlag | Self.extensionFlag,
             flags & Self.extensionFlag == 0 || (try? id.readExtension(from: &reader)) != nil,
             reader.remaining == 0 || reader.remaining == Self.seedBytes
         else { throw .syntax }
         (self.id, isRepeat, seed) = (id, flags & Self.repeatFlag != 0, Array(reader.readRest()))
+        self.checkedAt = checkedAt
         frame = frame.dropFirst(2)
     }
 
     /// The two arguments that a node puts before the command.
-    package var arguments: [[UInt8]] { [Array("FORWARDED".utf8), bytes] }
+    package var arguments: [[UInt8]] { [Array("FORWARDED".utf8), bytes(isProxys: false)] }
     /// Those of a proxy.
-    package var onceArguments: [[UInt8]] { [Array("ONCE".utf8), bytes] }
+    package var onceArguments: [[UInt8]] { [Array("ONCE".utf8), bytes(isProxys: true)] }
 
-    private var bytes: [UInt8] {
-        var writer = ByteWriter(capacity: 80)
+    private func bytes(isProxys: Bool) -> [UInt8] {
+        var writer = ByteWriter(capacity: 88)
+        if isProxys { writer.write(checkedAt) }
         id.encode(into: &writer)
         writer.write((isRepeat ? Self.repeatFlag : 0) | (id.isExtended ? Self.extensionFlag : 0))
         if id.isExtended { id.encodeExtension(into: &writer) }

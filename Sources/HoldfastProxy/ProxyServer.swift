@@ -53,7 +53,7 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
             log("only \(fitting) clients can connect: raise the limit of open files")
         }
         proxy = Proxy(
-            members: nodes.map { .init(id: $0.number, host: $0.host, port: $0.standalonePort) },
+            members: nodes.map(\.member),
             cluster: cluster,
             clientsMax: min(fitting, Self.clientsMax),
             secrets: SystemSecrets(),
@@ -79,7 +79,7 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
             self.proxy.take()?.stop()
             return true
         }
-        // Neither call throws: the task is not cancelled.
+        // Under load such moments are short, so it looks often. Neither call throws.
         while (try? await loop.submit(stopIfIdle).get()) == false {
             try? await Task.sleep(for: .milliseconds(2))
         }
@@ -162,6 +162,8 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
 }
 
 extension NodeConfiguration {
+    var member: Pulse.Member { .init(id: number, host: host, port: standalonePort) }
+
     /// Creates a node whose connections go to the member's standalone port.
     init(_ member: Pulse.Member, like known: NodeConfiguration? = nil) {
         self.init(

@@ -35,12 +35,7 @@ package enum ProxyStart {
     )
         async throws(ProbeError)
     {
-        let ports = nodes.map {
-            NodeConfiguration(
-                .init(id: $0.number, host: $0.host, port: $0.standalonePort),
-                like: $0
-            )
-        }
+        let ports = nodes.map { NodeConfiguration($0.member, like: $0) }
         let pulse = try await firstPulse(of: ports, access) { _ in true }
         guard let pulse, let cluster, pulse.cluster != cluster else { return }
         throw ProbeError(

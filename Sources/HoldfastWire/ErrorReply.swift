@@ -49,6 +49,9 @@ package struct ErrorReply: Error, Hashable, Sendable {
         code == "UNAVAILABLE" && text.contains("outcome is unknown") ? .unknown : .notDone
     }
 
+    /// Whether the text has one of the two phrases.
+    package var statesEffect: Bool { effect == .unknown || text.contains("nothing was done") }
+
     // MARK: Requests that a retry cannot help
 
     /// Whether the login was refused, or the command for this user.

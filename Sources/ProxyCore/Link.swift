@@ -9,6 +9,8 @@ import NIOCore
 
 final class Link: SocketDelegate {
     let node: UInt64
+    /// In milliseconds.
+    let createdAt: UInt64
     /// `nil` while the link is idle.
     private(set) var client: ProxyClient?
     /// The tick at which it was last lent or returned, or received bytes.
@@ -35,7 +37,7 @@ final class Link: SocketDelegate {
     private var expected = CircularBuffer<Bool>(initialCapacity: 1)
 
     init(to address: Pulse.Member, _ proxy: Proxy) {
-        (node, self.proxy) = (address.id, proxy)
+        (node, createdAt, self.proxy) = (address.id, proxy.checkedAt, proxy)
         socket = proxy.host.connect(to: address, for: self)
         logIn()
     }
@@ -146,8 +148,5 @@ final class Link: SocketDelegate {
 
 extension ErrorReply {
     /// Whether the node itself says that it cannot serve. A script can return any error.
-    var suitsOtherNode: Bool {
-        isTooManyClients
-            || code == "UNAVAILABLE" && (effect == .unknown || text.contains("nothing was done"))
-    }
+    var suitsOtherNode: Bool { isTooManyClients || code == "UNAVAILABLE" && statesEffect }
 }

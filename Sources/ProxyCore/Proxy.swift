@@ -29,6 +29,8 @@ package final class Proxy {
 
     private let numbers: ForwardNumbers
     private var unnumberedUntil = 0
+    /// The milliseconds at which the proxy last knew that it had not paused.
+    private(set) var checkedAt: UInt64 = 0
     private var pauses = PauseWatch(
         patience: ProxyLimits.patienceTicks,
         tickMilliseconds: ProxyLimits.tickMilliseconds
@@ -172,7 +174,7 @@ package final class Proxy {
     package var isNumbering: Bool { ranking.level.has(.orderedWrites) && ticks >= unnumberedUntil }
 
     /// Prepares the envelope of a write for an attempt that is sent now.
-    func number(_ write: ProxyRequest, lane: UInt64) {
+    func number(_ write: ProxyRequest, lane: UInt64, on link: Link) {
         if write.envelope == nil, isNumbering {
             let id = ForwardID(
                 sender: numbers.sender,
@@ -184,6 +186,7 @@ package final class Proxy {
         }
         write.envelope?.id.oldest = numbers.oldest
         write.envelope?.isRepeat = write.isInDoubt
+        write.envelope?.checkedAt = checkedAt - link.createdAt
     }
 
     func closeNumber(of request: ProxyRequest) {
@@ -199,7 +202,8 @@ package final class Proxy {
 
     /// Doubts all waiting requests if this process has not run for a while.
     func checkForPause() {
-        guard pauses.hasPaused(before: host.milliseconds, tick: ticks) else { return }
+        checkedAt = host.milliseconds
+        guard pauses.hasPaused(before: checkedAt, tick: ticks) else { return }
         for client in clients { client.paused() }
     }
 

@@ -97,9 +97,9 @@ package final class ProxyClient: SocketDelegate {
         guard !requests.isEmpty || countedBytes > 0 else { return false }
         let waited = requests.first.map(ticksWaited) ?? 0
         if waited > ProxyLimits.requestTicks { leaveNode(.timeout, "has not answered in time") }
-        // For the node's `ForwarderWatch`.
+        // For the node's `ForwarderWatch` and `ProxyWatch`.
         if sentCount > 0, let first = requests.first, first.envelope != nil,
-            proxy.ticks > first.tick + 1
+            proxy.ticks > first.tick + 1, !proxy.isResuming
         {
             link?.socket?.write(ByteBuffer(staticString: "\r\n"))
             link?.socket?.flush()
@@ -202,7 +202,7 @@ package final class ProxyClient: SocketDelegate {
             isSubscriber = true
             link.dedicate()
         case .setup: link.isChanged = true
-        case _ where request.isWrite && !isSubscriber: proxy.number(request, lane: id)
+        case _ where request.isWrite && !isSubscriber: proxy.number(request, lane: id, on: link)
         default: break
         }
         link.socket?.write(

@@ -12,7 +12,7 @@ final class ProxyRequest {
         case write
         /// A write that a node may answer without the log (`LazyExpire`).
         case timeout
-        /// A script, which may leave no receipt either, or a refresh, which may be logged twice.
+        /// A script or a refresh (`Traits.goesAlone`).
         case loneWrite
         /// Changes the `ClientSetup`.
         case setup(LocalCommand)
@@ -64,7 +64,7 @@ final class ProxyRequest {
         case .timeout: return .timeout
         default: if let redis = command.row.redis { return redis.isWrite ? .write : .read }
         }
-        if command.group == "scripting" || command.name == "refresh" { return .loneWrite }
+        if command.row.traits.contains(.goesAlone) { return .loneWrite }
         switch try? reader.read(frame, of: command) {
         case .keyed(let step)?: return step.isWrite ? .write : .read
         case .multiGroup(let operation)?: return operation.isWrite ? .write : .read

@@ -28,6 +28,7 @@ package final class NodeView {
     let parkingTicks: Int
     /// Ticks after which a client may have given a request up.
     let patienceTicks: Int
+    let tickMilliseconds: Int
 
     /// Ticks since the start.
     package var ticks = 0
@@ -67,6 +68,7 @@ package final class NodeView {
         self.groupCount = groupCount
         self.parkingTicks = parkingTicks
         self.patienceTicks = patienceTicks
+        self.tickMilliseconds = tickMilliseconds
         self.reader = reader
         clients = ClientTable(
             PauseWatch(patience: patienceTicks, tickMilliseconds: tickMilliseconds)

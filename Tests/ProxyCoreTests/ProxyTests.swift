@@ -119,6 +119,18 @@ struct ProxyTests {
         #expect(client.text().contains(hasGone ? "nothing was done" : "the outcome is unknown"))
     }
 
+    @Test("after a pause, the proxy first gives no sign of life for a write in flight")
+    func signs() {
+        _ = bench.client(sending: "SET a 1\r\n")
+        bench.tick(2)
+        #expect(bench.link.text().hasSuffix("1\r\n\r\n"))
+        bench.milliseconds += 5_000
+        bench.tick(4)
+        #expect(bench.link.text() == "")
+        bench.tick(4)
+        #expect(bench.link.text().hasPrefix("\r\n"))
+    }
+
     @Test("a silent node is left only while another answers")
     func silence() {
         let all = bench.pulses

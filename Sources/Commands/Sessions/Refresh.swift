@@ -20,7 +20,7 @@ extension CommandTable {
             .session,
             RequestReader.refresh,
             absent: .unknownSession
-        ).with(.servesGateway)
+        ).with([.servesGateway, .goesAlone])
     ]
 
     static let genuine: [CommandRow] = [

@@ -168,7 +168,9 @@ package final class ClientState {
         var frame = frame
         var once: ProxyWrite?
         do throws(ErrorReply) {
-            if principal.port == .standalone { once = try ProxyWrite(opening: &frame) }
+            if principal.port == .standalone {
+                once = try ProxyWrite(opening: &frame, at: now, origin)
+            }
             let envelope =
                 principal.port == .cluster && isFromNode ? try Envelope(opening: &frame) : nil
             let reader = envelope.map { self.reader.reader(for: $0) } ?? self.reader

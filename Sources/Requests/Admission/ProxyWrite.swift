@@ -15,13 +15,18 @@ final class ProxyWrite {
     private(set) var envelope: Envelope
     /// Whether the request has the form of a known command. Otherwise no attempt can have run.
     var isCommand = false
+    /// See `ProxyWatch`.
+    let lag: Int
     /// The write steps so far.
     private var stepCount = 0
 
-    /// Removes the envelope from a request; `nil` if it has none.
-    init?(opening frame: inout RequestFrame) throws(ErrorReply) {
+    /// Removes the envelope from a request that arrives at `now`; `nil` if it has none.
+    init?(opening frame: inout RequestFrame, at now: Instant, _ origin: ClientOrigin)
+        throws(ErrorReply)
+    {
         guard let envelope = try Envelope(openingOnce: &frame) else { return nil }
         self.envelope = envelope
+        lag = Int(now.milliseconds(since: origin.openedAt ?? now)) - Int(envelope.checkedAt)
     }
 
     var isRepeat: Bool { envelope.isRepeat }

@@ -15,7 +15,7 @@ extension Dispatcher {
     package var isListening: Bool {
         // A write that waits at its group is withdrawn only if the end is seen behind the unread
         // data.
-        presence.isListening
+        presence.isListening || proxy.needsSign
             || presence.isStalled && pipeline.running(pipeline.front)?.kind == .write
     }
 
@@ -23,7 +23,13 @@ extension Dispatcher {
     package func received(byteCount: Int, haveWaited: Bool = false) {
         presence.received(byteCount: byteCount)
         forwarder.received(isIdle: isIdle)
+        if !presence.isListening { proxy.needsSign = false }
         if haveWaited || node.clients.pauses.isResuming(at: node.ticks) { presence.doubt() }
+    }
+
+    func checkDelay(of write: ProxyWrite) {
+        let patience = node.patienceTicks * node.tickMilliseconds
+        if proxy.isDelayed(lag: write.lag, patience: patience) { presence.doubt() }
     }
 
     /// Takes the waiting writes back if the client has given them up. Call this when its input
@@ -93,8 +99,13 @@ extension Dispatcher {
         let host = host
         let isDoubted = forwarder.doubts(request.sequence)
         switch isDoubted ? .drop : presence.verdictOnWrite(isTickNear: host.isTickNear) {
+        // Behind too much unread data, no sign can be seen.
+        case .run where proxy.needsSign && client?.isReading == true:
+            postponeToListen(step, of: request)
         case .run: return true
-        case .wait: postponeToListen(step, of: request)
+        case .wait:
+            proxy.needsSign = request.once != nil
+            postponeToListen(step, of: request)
         case .drop: fail(step, of: request, .unavailable, state.isFromNode ? .recalled : .givenUp)
         }
         return false

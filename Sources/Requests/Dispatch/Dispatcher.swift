@@ -73,6 +73,7 @@ package final class Dispatcher {
     /// The last tick at which a step did not reach a leader.
     var missedLeaderTick = Int.min
     var forwarder = ForwarderWatch()
+    var proxy = ProxyWatch()
     /// The steps that wait for another attempt. Until then no further write starts.
     var postponed: [RequestStep] = []
     /// The open steps of the request in front, by number, if they run side by side.
@@ -130,6 +131,7 @@ package final class Dispatcher {
         guard pipeline.hasWaiting, !waitsForUsers, let unsent = unsentBytes(),
             let request = pipeline.startNext(unsentBytes: unsent, admitsWrites: postponed.isEmpty)
         else { return .blocked }
+        if let write = request.once { checkDelay(of: write) }
         switch state.start(request) {
         case .step(let operation): run(operation, for: request)
         case .lookup: lookUp(request)

@@ -113,7 +113,7 @@ struct ProxyCommand: AsyncParsableCommand {
                 case nil: if .now > end { fail(.unavailable("no node answers: \(error)")) }
                 }
             }
-            // It is never cancelled.
+            // A closed port fails at once. The task is never cancelled.
             try? await Task.sleep(for: .milliseconds(250))
         }
     }

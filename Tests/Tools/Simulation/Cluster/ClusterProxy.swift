@@ -12,6 +12,8 @@ final class ClusterProxy: ProxyHost {
     private var channels: [Channel] = []
     private var lastTick: UInt64 = 0
     private var pausedUntil: UInt64 = 0
+    /// A pause between the check of the next write and its sending.
+    var stall: UInt64?
 
     init(in cluster: Cluster) {
         self.cluster = cluster
@@ -29,6 +31,7 @@ final class ClusterProxy: ProxyHost {
     var isPaused: Bool { cluster.now < pausedUntil }
 
     func pause(for duration: UInt64) {
+        guard !isPaused else { return }
         pausedUntil = cluster.now + duration
         // A node takes this long to notice the silence, and the proxy notices no shorter one.
         let unnoticed = UInt64(Cluster.patienceTicks + 1) * Cluster.tick
@@ -120,6 +123,12 @@ final class ClusterProxy: ProxyHost {
         func write(_ bytes: ByteBuffer) { output.writeImmutableBuffer(bytes) }
 
         func flush() {
+            if output.readableBytesView.contains("ONCE".utf8), let duration = proxy.stall.take(),
+                proxy.cluster.now + duration < Cluster.faultsEnd
+            {
+                proxy.pause(for: duration)
+                return proxy.cluster.after(duration, flush)
+            }
             if output.readableBytes > 0, socket.receiver != nil { socket.send(.data(output)) }
             output = ByteBuffer()
         }
