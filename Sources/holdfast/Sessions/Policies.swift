@@ -196,7 +196,8 @@ extension Policy {
         let lifeText = lifetime.map { "\(Self.text($0)) after the login, used or not" }
         var lines = [
             "  ends "
-                + (idleText ?? "without use after the login's idle timeout (default 30 min)"),
+                + (idleText ?? "without use after the login's idle timeout (default 30 min), "
+                    + "plus its touch interval"),
             "  ends "
                 + (lifeText ?? "after the time set at the login or a renewal (default 12 h)"),
         ]
@@ -210,10 +211,7 @@ extension Policy {
             let interval =
                 idle.map { Self.text(touchInterval(idle: $0)) }
                 ?? "\(Self.text(touchEvery)) (at most a quarter of its idle timeout)"
-            lines.append(
-                "  waits for the disks only after a pause of about \(interval), "
-                    + "and can end as much later"
-            )
+            lines.append("  waits for the disks only after a pause of about \(interval)")
         }
         let scope = countsOwnSessions ? "of this policy" : "of any policy"
         switch cap {

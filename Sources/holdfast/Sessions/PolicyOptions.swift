@@ -12,8 +12,8 @@ struct PolicyOptions: ParsableArguments {
 
     @Option(
         help: """
-            Only a use after so long a pause waits for the disks, and a session can outlive --idle \
-            by as long. Acts as at most a quarter of --idle, and at least the shorter of a \
+            Only a use after about so long a pause waits for the disks, and a session can outlive \
+            --idle by as long. Acts as at most a quarter of --idle, and at least the shorter of a \
             sixteenth and a minute.
             """
     )
