@@ -64,6 +64,15 @@ extension RaftNode {
         leaderState.reads.requests.append(QueuedReadRequest(follower: follower, id: request.id))
     }
 
+    /// Answers without a `flush`, if every asker has acknowledged the commit position. Such an
+    /// answer may take another connection than the entries, and overtake them.
+    package mutating func answerReadRequestsEarly(into effects: inout Effects) {
+        let canOvertake = leaderState.reads.requests.allSatisfy { request in
+            leaderState.progress.contains { $0.id == request.follower && $0.match >= commit }
+        }
+        if canOvertake { answerReadRequests(&effects) }
+    }
+
     /// Answers the requests for which this node's leadership is proven. Called by `flush`.
     mutating func answerReadRequests(_ effects: inout Effects) {
         guard !leaderState.reads.requests.isEmpty, hasCommittedInTerm,

@@ -22,7 +22,7 @@ extension Message {
     /// Whether it cannot change the receiver's log, snapshot or members.
     package var isRoutine: Bool {
         switch body {
-        case .heartbeat, .heartbeatResponse, .appendResponse: true
+        case .heartbeat, .heartbeatResponse, .appendResponse, .readRequest: true
         default: false
         }
     }

@@ -174,6 +174,14 @@ struct ProposalQueue: Sendable {
         return requests
     }
 
+    /// Removes and returns the validations that wait for proposed entries.
+    mutating func takePendingValidations() -> [(proof: ValidateSession, token: RequestToken)] {
+        pending.indices.flatMap {
+            exchange(&pending[$0].waiters.validationsToAnswer, with: [])
+                + exchange(&pending[$0].waiters.validationsToRestart, with: [])
+        }
+    }
+
     // MARK: Proposing
 
     /// Lets `encode` choose the form of each queued write, if any is a large save.

@@ -71,6 +71,13 @@ extension Replica {
         raft.step(.readAtFollower(token), into: &raftEffects)
     }
 
+    /// Lets a leader answer a read request in a short turn, with the time of now.
+    mutating func answerFollowersEarly() {
+        guard raft.hasCommittedInTerm, let hostsTime else { return }
+        advanceTime(by: hostsTime)
+        raft.answerReadRequestsEarly(into: &raftEffects)
+    }
+
     /// Serves the reads whose position is applied, by the time that the leader reported.
     mutating func serveFollowerReads(_ effects: inout ReplicaEffects) {
         while let (reads, barrier) = followerReads.barriers.takeServable(applied: applied) {

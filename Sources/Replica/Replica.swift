@@ -25,6 +25,7 @@
 //   +Reads           serves reads and validations
 //   +Snapshots       creates and loads snapshots
 //   +Time            keeps the group's clock
+//   +Touches         proposes due touches without a barrier
 //   +Uses            logs the uses of sessions in batches
 //
 // It must never: answer a write before it is applied here, serve a read before its barrier is
@@ -114,6 +115,8 @@ package struct Replica: Sendable {
     /// The monotonic time and the end of the log when the process started.
     let start: (instant: Instant, last: LogPosition)
     var groupClock = GroupClock()
+    /// What the hosts' clocks showed in the latest whole turn.
+    var hostsTime: HostsTime?
     /// The group's time in the latest turn.
     package internal(set) var time = MachineTime.zero
     /// Since when this node could lead, but waits for the hosts' clocks to agree.
@@ -130,6 +133,8 @@ package struct Replica: Sendable {
     /// Reads that wait for their ReadIndex.
     var barriers = ReadBarriers()
     var followerReads = FollowerReads()
+    /// Validations that probably need a touch, until this turn decides that.
+    var dueTouches: [WaitingRequest] = []
     var notedUses = NotedUses()
     /// The uses that got into no batch here, or whose batch this node could not propose.
     package internal(set) var droppedUseCount = 0
@@ -217,6 +222,7 @@ package struct Replica: Sendable {
         setClock(now)
         raft.step(.received(message), into: &raftEffects)
         takeTime(from: message)
+        if case .readRequest = message.body { answerFollowersEarly() }
         return message.isRoutine && !wasSuspected ? turnAfterRoutine : .whole
     }
 
@@ -308,6 +314,7 @@ package struct Replica: Sendable {
         into effects: inout ReplicaEffects
     ) {
         setClock(monotonicTime)
+        self.hostsTime = hostsTime
         advanceTime(by: hostsTime)
         applyBudget = tuning.appliedPerTurnMax
         stepsBeforeTurn = machine.steps
@@ -329,7 +336,10 @@ package struct Replica: Sendable {
         runPass(at: now, &effects)
         // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
         // a second pass so that this work does not wait for the next turn.
-        if needsSecondPass { runPass(at: now, &effects) }
+        if needsSecondPass {
+            if !canTouchWithoutBarrier { queueDueTouches(at: now) }
+            runPass(at: now, &effects)
+        }
         if !machine.keyspace.isSettled {
             machine.settle(steps: tuning.stepsPerTurnMax - (machine.steps &- stepsBeforeTurn))
         }
@@ -342,12 +352,14 @@ package struct Replica: Sendable {
 
     @inline(never) private var needsSecondPass: Bool {
         proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported || canAskLeader
+            || !dueTouches.isEmpty
     }
 
     @inline(never) private var isUnfinished: Bool {
         let isWaiting = currentEntry?.isWaiting == true || currentEntry?.waitsForRoom == true
         return applied < committed && hasState && !isWaiting || proposals.hasQueued
-            || barriers.hasQueued || relief.isSearching || !machine.keyspace.isSettled
+            || barriers.hasQueued || !dueTouches.isEmpty || relief.isSearching
+            || !machine.keyspace.isSettled
     }
 
     /// Hands the queued writes and reads to Raft, then processes its effects.
@@ -357,6 +369,8 @@ package struct Replica: Sendable {
         }
         if raft.isLeader {
             if raft.isTransferring { parkQueued(&effects) }
+            // Otherwise they wait for the second pass, which follows the applying.
+            if !dueTouches.isEmpty, canTouchWithoutBarrier { queueDueTouches(at: now) }
             proposeQueued(at: now, &effects)
             // All reads wait for the first commit of the term, so one barrier is enough until then.
             if !raft.hasCommittedInTerm { barriers.mergeIntoUnconfirmedRound() }
@@ -431,6 +445,10 @@ package struct Replica: Sendable {
         abandonFollowerReads(&effects)
         if leadership.role != .leader {
             for waiting in barriers.takeAll() { handle(waiting, &effects) }
+            // Unlike a write, a validation may run twice. It need not wait for its entry's fate.
+            for (proof, token) in proposals.takePendingValidations() {
+                handle(.validate(proof), token, arrivedAtTick: ticks, &effects)
+            }
             parkQueued(&effects)
         }
         if leadership.leader != nil { unparkAll(&effects) }

@@ -1,5 +1,6 @@
 // Tests which inputs need no whole turn. The simulator checks that a short turn skips no work.
 
+import Keyspace
 import RaftCore
 import Replica
 import Testing
@@ -37,6 +38,28 @@ struct ShortTurnTests {
         #expect(group.network.last == response)
         group.settle()
         #expect(replies(to: response) == [])
+    }
+
+    private var readRequest: Message {
+        let (follower, term) = (group.followers(of: leader)[0], group[leader].raft.term)
+        return Message(from: follower, to: leader, term: term, body: .readRequest(.init(id: 1)))
+    }
+
+    @Test
+    mutating func aLeaderAnswersAReadRequestInAShortTurnWithTheTimeOfNow() {
+        group.advance(by: .seconds(1))
+        guard case .readResponse(let response)? = replies(to: readRequest)?.first?.body else {
+            Issue.record("there is no answer")
+            return
+        }
+        #expect(response.time == group.now.millisecondsSince1970)
+    }
+
+    @Test
+    mutating func anAnswerThatCouldOvertakeEntriesNeedsAWholeTurn() {
+        group.isolateOutgoing(readRequest.from)
+        group.write(logout(1), at: leader)
+        #expect(replies(to: readRequest) == nil)
     }
 
     @Test

@@ -169,19 +169,9 @@ struct TouchTests {
         var (group, leader) = Self.groupWithSession()
         let start = group[leader].raft.log.last.index
         group.advance(by: .seconds(11))
-        let validate = group.submit(.validate(proof(1)), at: leader)
-        while let place = group.network.firstIndex(where: { $0.from == leader }) {
-            group.deliver(at: place)
-        }
-        let confirmation = try #require(group.network.first)
-        group.network.removeFirst()
-        let write = group.answers.ask(.write(store("a")), at: leader)
-        group.turn(leader) { replica, effects in
-            replica.receive(confirmation, at: .zero)
-            replica.submit(.write(store("a")), write, into: &effects)
-        }
+        let tokens = group.submit([.validate(proof(1)), .write(store("a"))], at: leader)
         group.settle()
-        #expect(group.answers.words([validate, write]) == [.validated, .applied])
+        #expect(group.answers.words(tokens) == [.validated, .applied])
         let flat = try Self.commands(group, after: start, at: leader).flatMap(\.self)
         #expect(flat.map(\.addsState) == [true, false] && flat.last == .touch([handle(1)]))
         expectEqualMachines(&group)
@@ -308,26 +298,58 @@ struct TouchTests {
         expectEqualMachines(&group)
     }
 
-    @Test
-    func aTouchThatItsLeaderLostIsNotAnsweredAsReadable() {
-        var (group, old) = Self.groupWithSession()
+    private static func groupWithDueTouch() -> (group: Group, leader: NodeID) {
+        var (group, leader) = groupWithSession()
         group.advance(by: .seconds(11))
-        let token = group.submit(.validate(proof(1)), at: old)
-        while let place = group.network.firstIndex(where: { $0.from == old }) {
-            group.deliver(at: place)
-        }
-        // The barrier is confirmed; then the network fails, and only the old leader has the touch.
-        group.isolateOutgoing(old)
-        group.settle()
-        #expect(group.answers[token] == nil)
+        group.turn(leader) { _, _ in }
+        return (group, leader)
+    }
+
+    @Test
+    func aTouchWhoseLeaderStepsDownGoesToTheNextLeader() {
+        var (group, old) = Self.groupWithDueTouch()
         group.isolate(old)
+        let token = group.submit(.validate(proof(1)), at: old)
         let new = group.followers(of: old)[0]
         group.campaign(new)
         group.write(logout(1), at: new)
+        #expect(group.answers[token] == nil)
         group.heal()
         group.tickAll(count: 3)
-        #expect(group.answers.words([token]) == [.noLeader])
+        #expect(group.answers.words([token]) == [.redirect])
         #expect(group.validate(1, at: new) == .revoked)
         expectEqualMachines(&group)
+    }
+
+    @Test
+    func aDueTouchNeedsNoBarrier() {
+        var (group, leader) = Self.groupWithDueTouch()
+        group.submit(.validate(proof(1)), at: leader)
+        #expect(group.network.count == 2)
+        #expect(
+            group.network.allSatisfy { if case .appendRequest = $0.body { true } else { false } }
+        )
+    }
+
+    @Test
+    func aTouchWaitsForTheEntriesThatAreCommitted() throws {
+        var (group, leader) = Self.groupWithDueTouch()
+        group.submit(.write(logout(1)), at: leader)
+        let start = group[leader].raft.log.last.index
+        for id in group.ids {
+            while let place = group.network.firstIndex(where: { $0.to != leader }) {
+                group.deliver(at: place)
+            }
+            group.sync(id)
+        }
+        let acknowledgements = exchange(&group.network, with: [])
+        let token = group.answers.ask(.validate(proof(1)), at: leader)
+        group.turn(leader) { replica, effects in
+            for message in acknowledgements { replica.receive(message, at: .zero) }
+            replica.submit(.validate(proof(1)), token, into: &effects)
+        }
+        group.settle()
+        #expect(group.answers[token]?.answer.status == .revoked)
+        #expect(try !Self.commands(group, after: start, at: leader).contains([.touch([handle(1)])]))
     }
 }

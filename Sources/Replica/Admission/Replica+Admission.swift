@@ -60,9 +60,12 @@ extension Replica {
                 effects.answer(token, .overloaded)
             }
         case .read, .validate:
-            barriers.enqueue(
-                WaitingRequest(request: request, token: token, arrivedAtTick: arrivedAtTick)
-            )
+            let read = WaitingRequest(request: request, token: token, arrivedAtTick: arrivedAtTick)
+            if case .validate(let proof) = request, seemsDue(proof) {
+                dueTouches.append(read)
+            } else {
+                barriers.enqueue(read)
+            }
         }
     }
 
@@ -116,6 +119,7 @@ extension Replica {
         for (request, token) in proposals.takeQueued() {
             handle(request, token, arrivedAtTick: ticks, &effects)
         }
+        for waiting in exchange(&dueTouches, with: []) { handle(waiting, &effects) }
     }
 
     mutating func unparkAll(_ effects: inout ReplicaEffects) {

@@ -62,6 +62,9 @@ package final class GroupRequests {
         var ticksWaited: Int
     }
 
+    /// A verdict, and the time of a use that it leaves to a batch.
+    private typealias Ruling = (verdict: Verdict, unloggedUse: MachineTime?)
+
     private let node: NodeView
     private(set) var table = RequestTable()
     private let lookups = LookupQueue()
@@ -69,8 +72,6 @@ package final class GroupRequests {
     /// The answer whose chain is being served, with the token of its next request.
     private var current: Pending?
     private var chain: Chain?
-    /// What the current verdict counts as a use, unless its lease has ended.
-    private var unloggedUse: (SessionHandle, MachineTime)?
     /// The leader to which the replica redirects all requests, as of its last turn; `nil` if the
     /// replica must see each request.
     package var redirectTarget: NodeID?
@@ -119,21 +120,20 @@ package final class GroupRequests {
     }
 
     /// Lets a lookup wait for the next barrier; the replica then needs a turn. Returns `false` if
-    /// the replica is not likely to answer it.
+    /// the replica is not likely to answer it without logging something.
     package func lookUp(
         _ request: ClientRequest,
         suitsFollower: Bool,
         in replica: inout Replica,
         into effects: inout ReplicaEffects
     ) -> Bool {
-        let isServed =
-            redirectTarget == nil
-            || suitsFollower
-                && replica.inspect { replica in
-                    guard replica.readsAtFollower else { return false }
-                    guard case .session(let session) = request.lookup?.target else { return true }
-                    return !replica.seemsToNeedLeader(for: session.proof)
-                }
+        let isFollower = redirectTarget != nil
+        let isServed = replica.inspect { replica in
+            guard !isFollower || suitsFollower && replica.readsAtFollower else { return false }
+            guard case .session(let session) = request.lookup?.target else { return true }
+            return isFollower
+                ? !replica.seemsToNeedLeader(for: session.proof) : !replica.seemsDue(session.proof)
+        }
         guard isServed, let token = lookups.add(request, suitsFollower: suitsFollower) else {
             return isServed
         }
@@ -281,79 +281,66 @@ package final class GroupRequests {
                 current = nil
             }
             guard let request = table.take(pending.token) else { continue }
-            let (verdict, lease) = verdict(
-                on: request,
-                pending,
-                &replica,
-                pending.leaderTime ?? now
-            )
-            let use = unloggedUse.take()
+            let (ruling, lease) = rule(on: request, pending, &replica, pending.leaderTime ?? now)
             // A lease that is valid now was also valid during the lookup.
             if let lease, clock() >= lease { return (request, .again) }
-            if let (handle, time) = use { replica.noteUse(of: handle, at: time) }
-            return (request, verdict)
+            if let time = ruling.unloggedUse, case .validate(let proof, _) = request.action {
+                replica.noteUse(of: proof.handle, at: time)
+            }
+            return (request, ruling.verdict)
         }
         return nil
     }
 
-    private func verdict(
+    private func rule(
         on request: GroupRequest,
         _ pending: Pending,
         _ replica: inout Replica,
         _ now: MachineTime
-    ) -> (Verdict, lease: Instant?) {
-        if request.action.isScript { return (.script(pending.answer, pending.token), nil) }
-        switch pending.answer {
-        case .readable(let lease):
-            if case .readGroup(let read) = request.action {
-                let members = replica.raft.membership.members.map(\.id.rawValue)
-                return (.result(.value(read(replica.machine, members))), lease)
-            }
-            var verdict = Verdict.backup
-            replica.withMachine { verdict = read(request.action, in: $0, now: now) }
-            return (verdict, lease)
-        case .applied(let outcome):
-            guard case .write(_, let reply) = request.action else { break }
+    ) -> (Ruling, lease: Instant?) {
+        switch (pending.answer, request.action) {
+        case (_, .script): return ((.script(pending.answer, pending.token), nil), nil)
+        case (.readable(let lease), .readGroup(let read)):
+            let members = replica.raft.membership.members.map(\.id.rawValue)
+            return ((.result(.value(read(replica.machine, members))), nil), lease)
+        case (.readable(let lease), _):
+            var ruling: Ruling = (.backup, nil)
+            replica.withMachine { ruling = read(request.action, in: $0, now: now) }
+            return (ruling, lease)
+        case (.applied(let outcome), .write(_, let reply)):
             let result = StepResult(outcome, reply: reply(outcome))
-            if case .sessionNotFound = outcome { return (.unknownID(result, from: []), nil) }
-            return (.result(result), nil)
-        case .validated(let validation, let lease):
-            guard case .validate(let validate, let reply) = request.action else { break }
-            return (verdict(on: validation, of: validate, reply(validation, now)), lease)
-        case .redirect(let leader): return (.redirect(leader), nil)
-        default: break
+            if case .sessionNotFound = outcome { return ((.unknownID(result, from: []), nil), nil) }
+            return ((.result(result), nil), nil)
+        case (.validated(let validation, let lease), .validate(let proof, let reply)):
+            return (rule(on: validation, of: proof, reply(validation, now)), lease)
+        case (.redirect(let leader), _): return ((.redirect(leader), nil), nil)
+        default: return ((.failed(pending.answer), nil), nil)
         }
-        return (.failed(pending.answer), nil)
     }
 
-    private func verdict(
-        on validation: Validation,
-        of proof: ValidateSession,
-        _ reply: RESPValue
-    ) -> Verdict {
-        unloggedUse = validation.unloggedUse.map { (proof.handle, $0) }
-        if validation.isUnconfirmed { return .result(.needsConfirmation) }
-        if case .unknown = validation.status {
-            return .unknownID(.value(reply), from: proof.client.ip)
-        }
-        return .result(.value(reply))
-    }
-
-    private func read(_ action: Action, in machine: StateMachine, now: MachineTime)
-        -> Verdict
+    private func rule(on validation: Validation, of proof: ValidateSession, _ reply: RESPValue)
+        -> Ruling
     {
+        if validation.isUnconfirmed { return (.result(.needsConfirmation), nil) }
+        if case .unknown = validation.status {
+            return (.unknownID(.value(reply), from: proof.client.ip), nil)
+        }
+        return (.result(.value(reply)), validation.unloggedUse)
+    }
+
+    private func read(_ action: Action, in machine: StateMachine, now: MachineTime) -> Ruling {
         let steps = action.steps(in: machine)
-        guard steps <= Steps.readInTurn else { return .longRead(now) }
+        guard steps <= Steps.readInTurn else { return (.longRead(now), nil) }
         node.steps &+= steps
         switch action {
-        case .backup: return .backup
-        case .read(let read, _): return .result(.value(read(machine)))
-        case .readSessions(let read): return .result(.value(read(machine, now)))
+        case .backup: return (.backup, nil)
+        case .read(let read, _): return (.result(.value(read(machine))), nil)
+        case .readSessions(let read): return (.result(.value(read(machine, now))), nil)
         case .validate(let proof, let reply):
             let validation = machine.validate(proof, now: now)
-            guard validation.followUp == .answer else { return .again }
-            return verdict(on: validation, of: proof, reply(validation, now))
-        default: return .result(.value(action.read(machine.keyspace, now: now)))
+            guard validation.followUp == .answer else { return (.again, nil) }
+            return rule(on: validation, of: proof, reply(validation, now))
+        default: return (.result(.value(action.read(machine.keyspace, now: now))), nil)
         }
     }
 

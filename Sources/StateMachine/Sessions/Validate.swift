@@ -87,6 +87,16 @@ extension StateMachine {
         return Validation(status: tombstone.status, followUp: followUp)
     }
 
+    /// Guesses whether `validate` would ask for a touch, for a fraction of its cost.
+    package func isTouchDue(for request: ValidateSession, now: MachineTime) -> Bool {
+        guard request.purpose == .use,
+            let record = storedRecord(request.handle, hash: hash(request.handle)),
+            let payload = visiblePayload(record), payload.first != RecordKind.tombstone.rawValue
+        else { return false }
+        let view = SessionView(payload: payload)
+        return view.touchRule.isTouchDue(lastTouch: view.lastTouch, now: now) && view.countsUses
+    }
+
     /// Returns what to log when the id of a live session is presented.
     private func followUp(_ view: SessionView, _ request: ValidateSession, _ now: MachineTime)
         -> FollowUp

@@ -2,12 +2,13 @@
 // server's own modules `Requests` and `NodeCore`. Disks and clocks have no faults here; `Simulator`
 // has those.
 //
-//     faults    crashes, pauses, partitions, broken connections and transfers of leadership
+//     faults    crashes, power cuts, pauses, partitions, broken connections and transfers
 //     healing   no new faults, and no new visits
 //     healed    each request must get its reply, and no error
 //
 // This file has the run and the faults. `ClusterNode` is a process, `Visitor` a client, and
-// `ListHistory` checks the replies. In some runs, clients come through two `ClusterProxy`s.
+// `ListHistory` checks the replies, and `IdleUser` the timeouts. In some runs, clients come through
+// two `ClusterProxy`s.
 //
 // It must never: use randomness except from its stream, or depend on the order of a dictionary.
 
@@ -37,12 +38,14 @@ final class Cluster {
         diskStall: 60
     )
 
-    private static let faultsEnd = 7 * Time.second
+    static let faultsEnd = 7 * Time.second
     static let healedAt = faultsEnd + 2 * Time.second
     private static let visitsEnd = healedAt + Time.second / 10
     private static let end = visitsEnd + Time.second / 2
 
-    private enum Fault: CaseIterable { case crash, pause, stall, partition, reset, transfer }
+    private enum Fault: CaseIterable {
+        case crash, pause, stall, partition, reset, transfer, outage
+    }
 
     let groupCount: Int
     let isTogether: Bool
@@ -61,6 +64,8 @@ final class Cluster {
     var history = ListHistory()
     /// The session keys whose deletion was acknowledged.
     var loggedOut: [String] = []
+    /// The most milliseconds by which a group's time has been behind, after a change of leader.
+    private(set) var clockLag = 0
     private(set) var now: UInt64 = 0
     private var queue = EventQueue<() -> Void>()
     private var failure: String?
@@ -89,7 +94,7 @@ final class Cluster {
         reads = random.oneIn(2) ? .quorum : .lease(driftPermille: 100)
         pipelineMax = random.pick([3, 128, 128])
         latencyMax = random.pick([1, 4, 8]) * Time.millisecond
-        faultWeights = Fault.allCases.map { _ in random.pick([1, 4, 16]) }
+        faultWeights = Fault.allCases.map { $0 == .outage ? 1 : random.pick([1, 4, 16]) }
         applied = Array(repeating: .zero, count: groupCount)
         (self.seed, self.random, self.trace) = (seed, random, trace)
     }
@@ -103,8 +108,13 @@ final class Cluster {
         log("\(ids.count) nodes, \(groupCount) groups, together \(isTogether), reads \(reads)")
         for id in ids { start(id, from: Array(repeating: .init(), count: groupCount)) }
         if seed % 5 < 2 { proxies = (0..<2).map { _ in ClusterProxy(in: self) } }
-        let visitors = (0..<6).map { Visitor(number: $0, in: self) }
+        var visitors = (0..<6).map { Visitor(number: $0, in: self) }
         for visitor in visitors { after(Time.second / 2, visitor.visit) }
+        for number in [1, 2, 2] {
+            let visitor = Visitor(number: number, in: self)
+            visitors.append(visitor)
+            after(Time.second / 2, IdleUser(visitor).logIn)
+        }
         after(Time.second * 3 / 4, injectFault)
         if hasUsers { after(0, intrude) }
         while failure == nil, let (time, event) = queue.next(), time < Self.end {
@@ -151,6 +161,10 @@ final class Cluster {
 
     /// Records the lists and the messages that a replica is the first to have applied.
     func observe(_ replica: Replica, _ publications: [Publication]) {
+        if replica.isLeader {
+            let time = NodeClock.correctTime(at: now).millisecondsSince1970
+            clockLag = max(clockLag, Int(time) - Int(replica.time.millisecondsSince1970))
+        }
         let group = Int(replica.group.rawValue)
         guard replica.applied > applied[group] else { return }
         applied[group] = replica.applied
@@ -182,7 +196,15 @@ final class Cluster {
         guard separation(message.from, message.to) == 0, let node = nodes[message.to] else {
             return
         }
-        node.after(latency()) { node.core.receive(message, for: group, at: node.now) }
+        var delays = [latency()]
+        if case .uses = message.body {
+            counts[.useBatches] += 1
+            // The batch may also be lost, late or repeated.
+            if random.oneIn(2) { delays = (0..<random.below(3)).map { _ in milliseconds(1...900) } }
+        }
+        for delay in delays {
+            node.after(delay) { node.core.receive(message, for: group, at: node.now) }
+        }
     }
 
     /// Opens a connection from a client, or from another node.
@@ -242,16 +264,16 @@ final class Cluster {
         guard !isImpaired || fault == .reset || fault == .transfer || random.oneIn(5) else {
             return
         }
-        // A node that wakes cannot know that a paused proxy's client has gone.
         let pauses = fault == .pause || fault == .stall
-        guard !pauses || !proxies.contains(where: \.isPaused) else { return }
         counts[.requestFaults] += 1
         if !proxies.isEmpty, pauses || fault == .reset, random.oneIn(2) {
             let proxy = random.pick(proxies)
             log("\(fault) at a proxy, \(duration / Time.millisecond) ms")
             if fault == .reset { return proxy.breakLinks(to: node) }
-            let isQuiet = nodes.values.allSatisfy { !$0.isPaused && $0.stall == nil }
-            return isQuiet ? proxy.pause(for: duration) : ()
+            if fault == .stall { return proxy.stall = duration }
+            // Their machine may be the same.
+            if random.oneIn(2) { node.pause(for: random.between(duration / 2...duration)) }
+            return proxy.pause(for: duration)
         }
         log("\(fault) at \(node.id.rawValue), \(duration / Time.millisecond) ms")
         switch fault {
@@ -263,6 +285,8 @@ final class Cluster {
             for socket in sockets where socket.node === node && socket.peer?.node != nil {
                 socket.reset()
             }
+        case .outage:
+            for node in ids.compactMap({ nodes[$0] }) { crash(node, for: duration / 4) }
         case .transfer: node.after(0) { node.transferGroups(to: self.random.pick(self.ids)) }
         }
     }

@@ -56,6 +56,7 @@ final class ClusterNode: SimulatedReactor {
         _ = machine.apply(.raiseLevel(.latest))
         let rule = SessionKeyRule(prefix: Array(Visitor.sessionPrefix.utf8))
         _ = machine.apply(.sessionKeys(.add(rule, seed: HashSeed(low: 1, high: 2))))
+        _ = machine.apply(.setPolicy(IdleUser.policy))
         if cluster.isTogether, number == 0 { _ = machine.apply(.keepTogether) }
         let raft = RaftNode(
             configuration: RaftConfiguration(
@@ -70,7 +71,8 @@ final class ClusterNode: SimulatedReactor {
             entries: disk.entries,
             startedAt: Instant(cluster.now)
         )
-        let tuning = Tuning(parkingTicks: Cluster.parkingTicks, pendingTicks: Cluster.parkingTicks)
+        var tuning = Tuning(parkingTicks: Cluster.parkingTicks, pendingTicks: Cluster.parkingTicks)
+        tuning.useBatchTicks = cluster.random.pick([2, 8, 20])
         return Replica(group: GroupID(UInt16(number)), raft: raft, machine: machine, tuning: tuning)
     }
 
