@@ -98,9 +98,11 @@ final class ClockCluster: BareCluster {
         case 7:
             log("\(id.rawValue) is cut off for \(duration) ms")
             cutUntil[id] = now + duration
+            checker.recordSilence(of: duration)
         case 8 where pause(of: id) == 0:
             log("\(id.rawValue) is paused for \(duration) ms")
             pausedUntil[id] = now + duration
+            checker.recordSilence(of: duration)
             // The clocks of a virtual machine may stop with it.
             guard wrong.contains(id), random.chance(permille: 500) else { return }
             let end = UInt64(now + duration) * Time.millisecond

@@ -9,7 +9,8 @@
 //     when all nodes had lost the time  it may step, but not beyond the right time
 //
 // An "emergency" is a time in which the nodes with right clocks are no majority. If the
-// leader's clocks have stood still, the time that it has lost may be made up at once.
+// leader's clocks have stood still, the time that it has lost may be made up at once. So may
+// what a slow leader loses while its successor hears nothing.
 
 import Replica
 
@@ -34,6 +35,8 @@ struct TimeChecker {
     init(areMostRight: Bool, driftPermille: Int) {
         (self.areMostRight, permille) = (areMostRight, driftPermille + 1)
     }
+
+    mutating func recordSilence(of duration: Int) { lost += duration * (permille - 1) / 1_000 }
 
     /// Returns the violation. `isStart` and `hadEmergency` refer to the time since the last entry.
     mutating func check(offset: Int, at time: Int, isStart: Bool, hadEmergency: Bool) -> String? {
