@@ -41,7 +41,8 @@ struct TimeChecker {
     /// Returns the violation. `isStart` and `hadEmergency` refer to the time since the last entry.
     mutating func check(offset: Int, at time: Int, isStart: Bool, hadEmergency: Bool) -> String? {
         defer { (last, stopped) = ((time, offset), 0) }
-        let allowed = 1_000 * max(offset, -Self.tolerance)
+        // A fast leader overrates its peers' reports, which are up to five seconds old.
+        let allowed = 1_000 * max(offset, 5 * permille - Self.tolerance)
         let previous = band
         let own = min(offset, -Self.tolerance)...max(offset, 0)
         // Far ahead, the time runs too little slower to outweigh a fast host.
