@@ -31,26 +31,29 @@ package struct ErrorReply: Error, Hashable, Sendable {
         case unknown
     }
 
+    private static let notDonePhrase = "nothing was done"
+    private static let unknownPhrase = "outcome is unknown"
+
     /// Creates the reply to a request that changed nothing. `problem` begins with the code, and
     /// `advice` with punctuation.
     package static func notDone(_ problem: String, advice: String = "") -> ErrorReply {
-        ErrorReply("\(problem); nothing was done\(advice)")
+        ErrorReply("\(problem); \(notDonePhrase)\(advice)")
     }
 
     /// Creates the reply to a write that may take effect.
     package static func unknown(_ cause: String, detail: String = "") -> ErrorReply {
         ErrorReply(
-            "UNAVAILABLE \(cause); the outcome is unknown\(detail.isEmpty ? "" : " (\(detail))")"
+            "UNAVAILABLE \(cause); the \(unknownPhrase)\(detail.isEmpty ? "" : " (\(detail))")"
         )
     }
 
     package var effect: Effect {
         // Other errors may quote the request, and with it any phrase.
-        code == "UNAVAILABLE" && text.contains("outcome is unknown") ? .unknown : .notDone
+        code == "UNAVAILABLE" && text.contains(Self.unknownPhrase) ? .unknown : .notDone
     }
 
     /// Whether the text has one of the two phrases.
-    package var statesEffect: Bool { effect == .unknown || text.contains("nothing was done") }
+    package var statesEffect: Bool { effect == .unknown || text.contains(Self.notDonePhrase) }
 
     // MARK: Requests that a retry cannot help
 

@@ -333,13 +333,10 @@ package struct Replica: Sendable {
         // If a leadership transfer was cancelled or the suspected leader is alive, no new leader
         // will be announced. Retry the parked requests with the current one.
         if !parksRequests { unparkAll(&effects) }
-        runPass(at: now, &effects)
+        runPass(at: now, isLast: false, &effects)
         // The first pass may have produced touches, unparked requests or reached a checkpoint. Run
         // a second pass so that this work does not wait for the next turn.
-        if needsSecondPass {
-            if !canTouchWithoutBarrier { queueDueTouches(at: now) }
-            runPass(at: now, &effects)
-        }
+        if needsSecondPass { runPass(at: now, isLast: true, &effects) }
         if !machine.keyspace.isSettled {
             machine.settle(steps: tuning.stepsPerTurnMax - (machine.steps &- stepsBeforeTurn))
         }
@@ -363,14 +360,14 @@ package struct Replica: Sendable {
     }
 
     /// Hands the queued writes and reads to Raft, then processes its effects.
-    private mutating func runPass(at now: MachineTime, _ effects: inout ReplicaEffects) {
+    private mutating func runPass(at now: MachineTime, isLast: Bool, _ effects: inout ReplicaEffects) {
         for fingerprint in checkpoints.takeUnreported() {
             raft.step(.fingerprint(fingerprint), into: &raftEffects)
         }
         if raft.isLeader {
             if raft.isTransferring { parkQueued(&effects) }
-            // Otherwise they wait for the second pass, which follows the applying.
-            if !dueTouches.isEmpty, canTouchWithoutBarrier { queueDueTouches(at: now) }
+            // The applying between the passes may spare them the barrier.
+            if !dueTouches.isEmpty, isLast || canTouchWithoutBarrier { queueDueTouches(at: now) }
             proposeQueued(at: now, &effects)
             // All reads wait for the first commit of the term, so one barrier is enough until then.
             if !raft.hasCommittedInTerm { barriers.mergeIntoUnconfirmedRound() }
