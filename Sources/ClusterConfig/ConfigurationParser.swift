@@ -27,12 +27,10 @@ extension ClusterConfiguration {
     /// Parses the text of a configuration file; `file` is its name, for messages.
     package init(yaml: String, file: String) throws(ConfigurationError) {
         var root = try YAMLMapping(YAMLNode(parsing: yaml, file: file), file: file, path: "")
-        cluster = try Self.clusterID(root.requiredText("cluster-id"), "cluster-id", in: root)
-        if let text = try root.text("authority-id") {
-            authority = try Self.clusterID(text, "authority-id", in: root)
-        } else {
-            authority = cluster
+        guard let id = try Self.clusterID("cluster-id", in: &root) else {
+            throw root.missing("cluster-id")
         }
+        (cluster, authority) = (id, try Self.clusterID("authority-id", in: &root) ?? id)
         let groups = try root.number("groups", in: 1...1_024)
         groupCount = groups ?? 12
         replicas = try root.number("replicas", in: 3...5)
@@ -114,18 +112,30 @@ extension ClusterConfiguration {
         return skips
     }
 
-    /// Parses a cluster's id: 32 hexadecimal digits with optional hyphens, such as a UUID.
-    private static func clusterID(
-        _ text: String,
-        _ key: String,
-        in root: YAMLMapping
-    ) throws(ConfigurationError) -> ClusterID {
+    /// Reads a cluster's id from `key`, or from the file that `key-file` names: 32 hexadecimal
+    /// digits with optional hyphens, such as a UUID.
+    private static func clusterID(_ key: String, in root: inout YAMLMapping)
+        throws(ConfigurationError) -> ClusterID?
+    {
+        var (key, text) = (key, try root.text(key))
+        if let name = try root.text(key + "-file") {
+            guard text == nil else { throw root.error(key, "cannot be used with '\(key)-file'") }
+            key += "-file"
+            do {
+                text = try FileText.read(path(name, relativeTo: root.file), bytesMax: 256)
+                    .filter { !$0.isWhitespace }
+            } catch {
+                throw root.error(key, "names \(name), which cannot be read: \(error.reason)")
+            }
+        }
+        guard let text else { return nil }
         let digits = text.filter { $0 != "-" }
         guard digits.utf8.count == 32, digits.allSatisfy(\.isHexDigit),
             let high = UInt64(digits.prefix(16), radix: 16),
             let low = UInt64(digits.suffix(16), radix: 16)
         else {
-            throw root.error(key, "must be 32 hexadecimal digits (hyphens allowed)")
+            let verb = key.hasSuffix("-file") ? "name a file with" : "be"
+            throw root.error(key, "must \(verb) 32 hexadecimal digits (hyphens allowed)")
         }
         return ClusterID(high: high, low: low)
     }

@@ -123,6 +123,28 @@ struct ConfigurationTests {
         )
     }
 
+    @Test("an id can stand in a file beside the configuration")
+    func idInFile() throws {
+        let folder = FileManager.default.temporaryDirectory.appending(path: "id-\(UUID())")
+        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: folder) }
+        func authority(_ lines: String, id: String) -> String {
+            do {
+                try Data(id.utf8).write(to: folder.appending(path: "id"))
+                let file = folder.appending(path: "c.yaml").path
+                let parsed = try ClusterConfiguration(yaml: good + "\n" + lines, file: file)
+                return "\(parsed.authority.low)"
+            } catch {
+                return "\(error)"
+            }
+        }
+        let id = "00000000-0000-0000-0000-00000000002a"
+        #expect(authority("authority-id-file: id", id: "\u{feff}\(id)\r\n") == "42")
+        #expect(authority("authority-id-file: id", id: "").contains("must name a file with 32"))
+        #expect(authority("authority-id-file: absent", id: id).contains("cannot be read"))
+        #expect(authority("cluster-id-file: id", id: id).contains("cannot be used with"))
+    }
+
     @Test("'transport.names' are names and addresses that a certificate can contain")
     func certificateNames() throws {
         let names = "[LB.example.com., '*.a.test', holdfast.internal, 10.0.0.5, '[::2]']"
@@ -267,7 +289,8 @@ struct ConfigurationTests {
             ),
             (
                 "groups: 8", "shards: 8",
-                "c.yaml:2: 'shards' is not known; allowed here: at-rest, authority-id, cluster-id, "
+                "c.yaml:2: 'shards' is not known; allowed here: at-rest, authority-id, "
+                    + "authority-id-file, cluster-id, cluster-id-file, "
                     + "database-0, disk, gateway, groups, limits, listed-scripts, log-level, "
                     + "max-clock-drift, nodes, reactors, "
                     + "reads, replicas, scripts, sentinel-name, skip-commands, snapshot, timing, "
