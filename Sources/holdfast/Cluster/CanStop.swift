@@ -33,6 +33,14 @@ struct CanStop: AsyncParsableCommand {
     )
     var zones: [String] = []
 
+    @Option(
+        help: """
+            Repeat the check for up to so many seconds, and then exit with 75. Exits with 1 if the \
+            node, or a majority, has been out for 15 seconds: waiting then protects nothing.
+            """
+    )
+    var wait: UInt32 = 0
+
     func validate() throws {
         guard (node == nil) != zones.isEmpty else {
             throw ValidationError("name a node, or pass --zone")
@@ -43,29 +51,23 @@ struct CanStop: AsyncParsableCommand {
     }
 
     func run() async throws {
-        var knownCluster = await cluster.discover()
-        knownCluster = await knownCluster.locatingSilentNodes(of: .fetch(knownCluster))
-        let configured = knownCluster.nodes.map(\.id)
-        let unchecked = await MembershipView.fetch(knownCluster)
-        // Members that the configuration lacks count for a majority, so check them too.
-        knownCluster.nodes = unchecked.nodes
-        let status = await ClusterStatus.fetch(knownCluster)
-        let view = unchecked.ignoringNodes(withProblemsIn: status)
-        let (name, ids) = targets(in: view, configured)
-        let cutOff = status.endsOfBadLinks(without: ids.map(\.rawValue))
-        let sick = status.nodes.filter { $0.ailment != nil && !$0.isOnProbation }
-        for other in sick where !ids.contains(NodeID(other.id)) {
-            reportError("warning: requests may then wait for \(other.name): \(other.condition)")
+        let (known, started) = (await cluster.discover(), ContinuousClock.now)
+        var finding = await check(known)
+        var turns = StopTurns(rank: finding.rank, of: known.nodes.count)
+        var (reported, isWaiting) = ([String](), wait > 0)
+        while isWaiting, .now < started + .seconds(wait) {
+            if !finding.obstacles.isEmpty, finding.obstacles != reported {
+                reported = finding.obstacles
+                reportError("waiting: \(reported.joined(separator: "; "))")
+            }
+            try await Task.sleep(for: turns.pause(atMilliseconds: WallClock.microseconds() / 1_000))
+            finding = await check(known)
+            isWaiting =
+                !finding.obstacles.isEmpty
+                && turns.isWorthWaiting(isOut: finding.isOut, after: .now - started)
         }
-        let unfit = status.nodes.filter {
-            $0.isStopping || !$0.isCopy || $0.ailment == .network && !$0.isOnProbation
-                || cutOff.contains($0.id)
-        }
-        let obstacles = StopCheck.obstacles(
-            to: ids,
-            view,
-            unfit: Set(unfit.map { NodeID($0.id) })
-        )
+        let (name, obstacles) = (finding.name, finding.obstacles)
+        reportWarnings(finding.warnings)
         if json {
             let verdict: JSON = ["canStop": .flag(obstacles.isEmpty), "reasons": .texts(obstacles)]
             printOutput(json: [zones.isEmpty ? "node" : "zone": .text(name)] + verdict)
@@ -74,9 +76,47 @@ struct CanStop: AsyncParsableCommand {
         }
         guard obstacles.isEmpty else {
             reportError("do not stop \(name): \(obstacles.joined(separator: "; "))")
-            if let silence = status.silence { reportError(silence) }
-            throw CommandFailure.negative
+            if let silence = finding.silence { reportError(silence) }
+            throw isWaiting ? CommandFailure(unfinished: "") : .negative
         }
+    }
+
+    private struct Finding {
+        let name: String
+        /// The position of the first node to stop, among all.
+        let rank: Int
+        let obstacles: [String]
+        let warnings: [String]
+        let silence: String?
+        /// Whether the nodes to stop, or all groups, serve no longer.
+        let isOut: Bool
+    }
+
+    private func check(_ known: KnownCluster) async -> Finding {
+        var known = await known.locatingSilentNodes(of: .fetch(known))
+        let configured = known.nodes.map(\.id)
+        let unchecked = await MembershipView.fetch(known)
+        // Members that the configuration lacks count for a majority, so check them too.
+        known.nodes = unchecked.nodes
+        let status = await ClusterStatus.fetch(known)
+        let view = unchecked.ignoringNodes(withProblemsIn: status)
+        let (name, ids) = targets(in: view, configured)
+        let cutOff = status.endsOfBadLinks(without: ids.map(\.rawValue))
+        let sick = status.nodes.filter {
+            $0.ailment != nil && !$0.isOnProbation && !ids.contains(NodeID($0.id))
+        }
+        let unfit = status.nodes.filter {
+            $0.isStopping || !$0.isCopy || $0.ailment == .network && !$0.isOnProbation
+                || cutOff.contains($0.id)
+        }
+        return Finding(
+            name: name,
+            rank: configured.firstIndex(where: ids.contains) ?? 0,
+            obstacles: StopCheck.obstacles(to: ids, view, unfit: Set(unfit.map { NodeID($0.id) })),
+            warnings: sick.map { "requests may then wait for \($0.name): \($0.condition)" },
+            silence: status.silence,
+            isOut: !status.hasAnyLeader || !ids.contains(where: view.isAnswering)
+        )
     }
 
     private func targets(in view: MembershipView, _ configured: [NodeID]) -> (
