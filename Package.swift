@@ -74,9 +74,10 @@ let product = """
     phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
     PhoneTokens:
 
-    HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastLookup HoldfastTLS \
-        HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing Sealing \
-        StateMachine Transport Crypto NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
+    HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastClient HoldfastLookup \
+        HoldfastTLS HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing \
+        Sealing Secrets StateMachine Transport ArgumentParser Crypto NIOConcurrencyHelpers NIOCore \
+        NIOPosix NIOSSL
     HoldfastProxy: ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire NodeBasics \
         ProxyCore RaftCore Secrets Transport NIOCore NIOPosix
     holdfast: Bytes ClusterConfig ClusterStatus Commands Fitness HoldfastAdmin HoldfastClient \

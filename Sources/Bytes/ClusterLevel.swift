@@ -95,4 +95,6 @@ extension ClusterLevel {
     package static var orderedWrites: Self { sixth }
     /// Uses of sessions are logged in batches, before a touch is due.
     package static var batchedUses: Self { sixth }
+    /// A user remembers the passwords that were replaced.
+    package static var replacedPasswords: Self { sixth }
 }

@@ -133,6 +133,9 @@ package struct NetworkRange: Hashable, Sendable {
         self.bits = bits + omittedBits
     }
 
+    /// Whether the range is larger than any private network.
+    package var isWide: Bool { address.isIPv4 ? bits < 96 + 8 : bits < 7 }
+
     package func contains(_ other: NetworkAddress) -> Bool {
         address.sharesPrefix(with: other, bits: bits)
     }

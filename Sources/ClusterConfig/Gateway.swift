@@ -42,6 +42,18 @@ package struct Gateway: Hashable, Sendable {
         (rotates || bindsCookies) && configuredAttributes == nil && !isForOneHost
     }
 
+    /// Whether scripts or the network can read the new ids that the node sets.
+    package var exposesCookie: Bool {
+        (rotates || bindsCookies) && !(has("secure") && has("httponly"))
+    }
+
+    private var attributes: [ArraySlice<UInt8>] {
+        cookieAttributes.lowercased().utf8.filter { $0 != UInt8(ascii: " ") }
+            .split(separator: UInt8(ascii: ";"))
+    }
+
+    private func has(_ text: String) -> Bool { attributes.contains { $0.elementsEqual(text.utf8) } }
+
     /// Whether browsers accept the cookie only without a Domain, and with Path=/.
     private var isForOneHost: Bool { cookie.lowercased().utf8.starts(with: "__host-".utf8) }
 
@@ -50,9 +62,6 @@ package struct Gateway: Hashable, Sendable {
         guard cookieAttributes.utf8.allSatisfy({ 0x20...0x7e ~= $0 }) else {
             return "must be one line of ASCII, such as 'Domain=example.com; Path=/; Secure'"
         }
-        let attributes = cookieAttributes.lowercased().utf8.filter { $0 != UInt8(ascii: " ") }
-            .split(separator: UInt8(ascii: ";"))
-        func has(_ text: String) -> Bool { attributes.contains { $0.elementsEqual(text.utf8) } }
         func begins(_ text: String) -> Bool { attributes.contains { $0.starts(with: text.utf8) } }
         guard begins("path=/") else {
             return "must include the Path of the application's cookie, such as 'Path=/'"

@@ -25,6 +25,8 @@ package struct PublicURL: Hashable, Sendable, CustomStringConvertible {
         path = String(decoding: text[parts[2].endIndex...], as: UTF8.self)
     }
 
+    package var isEncrypted: Bool { origin.utf8.starts(with: "https:".utf8) }
+
     package var description: String { origin + path }
 
     /// `route` begins with a slash.

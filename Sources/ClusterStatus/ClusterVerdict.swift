@@ -14,27 +14,45 @@ package struct ClusterVerdict: Sendable {
         case down
     }
 
+    /// Something that needs attention.
+    package struct Reason: Sendable {
+        package enum Cause: Equatable, Sendable {
+            case node(id: UInt64)
+            case members, memory, clocks, upgrade
+        }
+
+        package let cause: Cause
+        package let text: String
+    }
+
     package let level: Level
     package let text: String
-    /// What is wrong, by node.
-    package let reasons: [String]
+    package let reasons: [Reason]
+    /// How many more nodes may fail; negative if a group has lost its majority.
+    package let spareNodes: Int
 
     package init(_ status: ClusterStatus) {
+        func reasons(_ cause: Reason.Cause, _ texts: [String?]) -> [Reason] {
+            texts.compactMap { text in text.map { Reason(cause: cause, text: $0) } }
+        }
         let groups = (0..<status.groupCount).map { GroupHealth($0, status) }
         let members = status.nodes.filter { node in groups.contains { $0.mayInclude(node) } }
+        let unasked = status.unaskedMembers.map {
+            "node \($0): is a member, but its address is unknown"
+        }
         let faults =
-            members.compactMap { Self.problem(of: $0, groups) }
-            + status.unaskedMembers.map { "node \($0): is a member, but its address is unknown" }
-            + status.unfinishedChanges
-        reasons = faults + status.warnings
+            members.flatMap { reasons(.node(id: $0.id), [Self.problem(of: $0, groups)]) }
+            + reasons(.members, unasked + status.unfinishedChanges)
+        let warnings =
+            reasons(.memory, status.memoryWarnings) + reasons(.clocks, status.clockWarnings)
+        self.reasons = faults + warnings + reasons(.upgrade, [status.unfinishedUpgrade])
+        spareNodes = groups.map(\.spareVoters).min() ?? 0
         let judged: (level: Level, text: String) =
             status.silence.map { (.down, "Unknown: \($0)") }
             ?? Self.judge(groups, isFlawless: faults.isEmpty, isPlaced: status.isPlaced)
         text = judged.text
         // An upgrade leaves the level `ok`, for which a script may wait before it finalizes.
-        level =
-            judged.level == .ok && !(status.memoryWarnings + status.clockWarnings).isEmpty
-            ? .warning : judged.level
+        level = judged.level == .ok && !warnings.isEmpty ? .warning : judged.level
     }
 
     private static func judge(_ groups: [GroupHealth], isFlawless: Bool, isPlaced: Bool) -> (

@@ -97,7 +97,7 @@ extension ClusterStatus {
             "sessions": sessions.map { .number($0) } ?? .null,
             "verdict": [
                 "level": .text(verdict.level.rawValue), "text": .text(verdict.text),
-                "reasons": .list(verdict.reasons.map { .text($0) }),
+                "reasons": .list(verdict.reasons.map { .text($0.text) }),
             ],
         ]
     }

@@ -2,6 +2,7 @@
 
 package import ClusterStatus
 import HoldfastWire
+import Secrets
 
 package struct Users: Sendable {
     private let cluster: KnownCluster
@@ -77,8 +78,40 @@ package struct Users: Sendable {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    package func has(_ name: String, verifier: String) async throws(AdminFailure) -> Bool {
-        try await cluster.administer(["USERS", "MATCH", name, verifier], since: 5) == .integer(1)
+    /// Returns the stored verifier of a password; `nil` if the user does not have that password.
+    package func verifier(of name: String, for password: String) async throws(AdminFailure)
+        -> String?
+    {
+        let salt = try await salt(of: name)
+        for candidate in PasswordVerifier.candidates(for: Array(password.utf8), salt: salt) {
+            let reply = try await cluster.administer(
+                ["USERS", "MATCH", name, candidate.text],
+                since: 5
+            )
+            if reply == .integer(1) { return candidate.text }
+        }
+        return nil
+    }
+
+    /// Whether the user once had this password. A cluster remembers that from level 6 on.
+    package func hasReplaced(_ password: String, of name: String) async throws(AdminFailure) -> Bool
+    {
+        let reply: RESPValue
+        do { reply = try await send(["REPLACED", name]) } catch {
+            guard case .refused(let text) = error, ErrorReply(text).isUnknownSubcommand else {
+                throw error
+            }
+            return false
+        }
+        guard case .array(let salts) = reply else { return false }
+        for case .bulk(let bytes) in salts {
+            let salt = bytes.isEmpty ? nil : String(decoding: bytes, as: UTF8.self)
+            for candidate in PasswordVerifier.candidates(for: Array(password.utf8), salt: salt)
+            where try await send(["REPLACED", name, candidate.text]) == .integer(1) {
+                return true
+            }
+        }
+        return false
     }
 
     /// Leaves a user with one password. Returns `false` if the user does not exist.

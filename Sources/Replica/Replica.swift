@@ -360,7 +360,11 @@ package struct Replica: Sendable {
     }
 
     /// Hands the queued writes and reads to Raft, then processes its effects.
-    private mutating func runPass(at now: MachineTime, isLast: Bool, _ effects: inout ReplicaEffects) {
+    private mutating func runPass(
+        at now: MachineTime,
+        isLast: Bool,
+        _ effects: inout ReplicaEffects
+    ) {
         for fingerprint in checkpoints.takeUnreported() {
             raft.step(.fingerprint(fingerprint), into: &raftEffects)
         }

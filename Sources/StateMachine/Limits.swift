@@ -60,6 +60,8 @@ package enum Limits {
     package static let verifierBytes = 128
     /// Maximum number of users per cluster. A user represents an application, not a person.
     package static let users = 1_000
+    /// Maximum replaced passwords that a user remembers. The tool needs a slow hash for each.
+    static let replacedPasswords = 8
     /// Maximum length of a policy name.
     package static let policyNameBytes = 64
     /// Maximum number of policies per cluster. A policy covers a class of applications, and lookup

@@ -167,7 +167,7 @@ package struct StateMachine: Sendable {
         case .prove(let proof): return apply(proof)
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end): return apply(end)
-        case .user(let command): return users.apply(command, applications)
+        case .user(let command): return users.apply(command, applications, at: level)
         case .applications(let change): return users.apply(change, to: &applications)
         case .endApplication(let step): return apply(step)
         // The wrappers are handled above.

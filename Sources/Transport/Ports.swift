@@ -39,6 +39,8 @@ package struct Ports {
     private(set) var peer: [NIOBSDSocket.Handle] = []
     private(set) var http: [NIOBSDSocket.Handle] = []
     private(set) var sentinel: [NIOBSDSocket.Handle] = []
+    /// Whether the node's name leads only to loopback, although that is not meant.
+    package private(set) var isHidden = false
 
     /// Binds the ports of `node`. If the host name does not resolve to this machine yet, as in a
     /// container that has just started, the lookup is repeated for a few minutes; `waiting` is
@@ -53,8 +55,8 @@ package struct Ports {
         var attempts = 0
         while true {
             do throws(BindError) {
-                let ports = try bindAll(node, on: host, lookup)
-                if node.listen == nil { warnIfOnlyLoopback(host, lookup, logger) }
+                var ports = try bindAll(node, on: host, lookup)
+                ports.isHidden = node.listen == nil && hasOnlyLoopback(host, lookup)
                 return ports
             } catch {
                 attempts += 1
@@ -75,17 +77,11 @@ package struct Ports {
     }
 
     /// Debian's /etc/hosts gives a machine's own name the address 127.0.1.1.
-    private static func warnIfOnlyLoopback(_ host: String, _ lookup: HostLookup, _ logger: Logger) {
-        guard !HostName.isLoopback(host), let addresses = try? lookup.addresses(host, 0),
-            addresses.allSatisfy({ HostName.isLoopback($0.ipAddress ?? "") })
-        else { return }
-        logger.warning(
-            """
-            the host name has only loopback addresses here, so other machines cannot connect: \
-            set 'listen' to 0.0.0.0, or correct /etc/hosts
-            """,
-            metadata: ["host": "\(host)"]
-        )
+    private static func hasOnlyLoopback(_ host: String, _ lookup: HostLookup) -> Bool {
+        guard !HostName.isLoopback(host), let addresses = try? lookup.addresses(host, 0) else {
+            return false
+        }
+        return addresses.allSatisfy { HostName.isLoopback($0.ipAddress ?? "") }
     }
 
     /// Returns whether the host has an address of this machine. Throws if it has no address at all.

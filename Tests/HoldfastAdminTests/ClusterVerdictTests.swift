@@ -47,7 +47,9 @@ struct ClusterVerdictTests {
     func upgrade() {
         let old = "1 2 level:3 level_max:4"
         let verdict = ClusterVerdict(status([old, "1 2", "1 2"]))
-        #expect(verdict.level == .ok && verdict.reasons.map { $0.contains("level 3") } == [true])
+        #expect(
+            verdict.level == .ok && verdict.reasons.map { $0.text.contains("level 3") } == [true]
+        )
         #expect(status([old, old, "1 2 level:4 level_max:4"]).unfinishedUpgrade == nil)
         #expect(status([old + " awaiting_users:1", "1 2", "1 2"]).unfinishedUpgrade == nil)
     }
@@ -57,7 +59,7 @@ struct ClusterVerdictTests {
         let (low, high) = ("1 2 app_memory_percent:a=89,b=91", "1 2 app_memory_percent:b=99")
         let verdict = ClusterVerdict(status([low, high, "1 2"]))
         #expect(verdict.level == .warning && verdict.text == "Serving; it survives one failure")
-        #expect(verdict.reasons.map { $0.hasPrefix("application b uses 99 %") } == [true])
+        #expect(verdict.reasons.map { $0.text.hasPrefix("application b uses 99 %") } == [true])
         #expect(status([high + " awaiting_users:1", "1 2", "1 2"]).warnings.isEmpty)
     }
 
@@ -67,7 +69,7 @@ struct ClusterVerdictTests {
             status(["1 2", "1 2 memory_warnings:later=1,slowed=1", "1 2"])
         )
         #expect(verdict.level == .warning)
-        #expect(verdict.reasons == ["n2: \(MemoryWarning.slowed.text)"])
+        #expect(verdict.reasons.map(\.text) == ["n2: \(MemoryWarning.slowed.text)"])
     }
 
     @Test("the verdict names a clock that differs, and a logged time that is ahead")
@@ -78,7 +80,7 @@ struct ClusterVerdictTests {
         let verdict = ClusterVerdict(status(lines.map { "1 2 " + $0 }))
         #expect(verdict.level == .warning)
         #expect(
-            verdict.reasons.map { $0.prefix(28) } == [
+            verdict.reasons.map { $0.text.prefix(28) } == [
                 "n2: its clock is 10 s behind", "the cluster's time is 99 s a",
             ]
         )
@@ -90,7 +92,7 @@ struct ClusterVerdictTests {
         let verdict = ClusterVerdict(status(lines.map { "1 2 " + $0 }))
         #expect(verdict.level == .warning)
         #expect(
-            verdict.reasons.map { $0.prefix(33) } == [
+            verdict.reasons.map { $0.text.prefix(33) } == [
                 "the cluster's time is 99 s behind", "the machines' clocks disagree by ",
             ]
         )
@@ -158,7 +160,11 @@ struct ClusterVerdictTests {
             ),
         ]
         for (nodes, expected) in cases { #expect(line(status(nodes)) == expected, "\(nodes)") }
-        #expect(ClusterVerdict(status(["1 2", "1 2", "down"])).reasons == ["n3: not reachable"])
+        #expect(
+            ClusterVerdict(status(["1 2", "1 2", "down"])).reasons.map(\.text) == [
+                "n3: not reachable"
+            ]
+        )
     }
 
     @Test("counts only voters, and both majorities during a change of members")

@@ -53,6 +53,33 @@ struct PolicyTests {
         #expect(ends(nil, nil, "unheard of") == [])
     }
 
+    @Test("a preview counts the sessions that a change would end", arguments: [100, 20_000])
+    func preview(count: Int) {
+        var machine = StateMachine.fresh()
+        _ = machine.apply(.setPolicy(policy("other")))
+        // Half have another policy, and a fifth of the rest are old.
+        for number in 0..<count {
+            if number == count / 5 { machine.at(600_000) }
+            var create = StateMachineTests.login(number + 1, "user\(number)")
+            create.policy = bytes(number.isMultiple(of: 2) ? "other" : "")
+            (create.idle, create.lifetime) = (.seconds(1_800), .seconds(43_200))
+            _ = machine.apply(.create(create))
+        }
+        let found = machine.preview(policy { $0.lifetime = .seconds(360) }, now: .test(601_000))
+        let tolerance = count / 101 / 2
+        #expect(
+            abs(found.sessions - count / 2) <= tolerance * 4
+                && abs(found.ended - count / 10) <= tolerance * 2
+        )
+        #expect(
+            machine.preview(policy { $0.lifetime = .seconds(900) }, now: .test(601_000)).ended == 0
+        )
+        #expect(
+            machine.preview(policy { $0.idle = .seconds(60) }, now: .test(601_000)).ended
+                == found.ended
+        )
+    }
+
     @Test("no renewal exceeds the policy's absolute timeout")
     func renewal() throws {
         var machine = StateMachine.fresh()

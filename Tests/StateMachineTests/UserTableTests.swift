@@ -83,7 +83,11 @@ struct UserTableTests {
             var reader = ByteReader(writer.bytes)
             #expect(try Command(from: &reader) == .user(command))
             isClosed = isClosed || command == .close
-            let outcome = Self.apply(command, to: &users)
+            let (before, outcome) = (users, Self.apply(command, to: &users))
+            for (name, user) in users {
+                let ended = before[name]?.verifiers.filter { !user.verifiers.contains($0) } ?? []
+                users[name]?.replacedVerifiers = Array((ended + user.replacedVerifiers).prefix(8))
+            }
             #expect(machine.apply(.user(command)) == outcome)
             let expected = users.values.sorted { $0.name.lexicographicallyPrecedes($1.name) }
             #expect(machine.userList == expected)
@@ -122,7 +126,7 @@ struct UserTableTests {
     func encoding() throws {
         var table = UserTable()
         func encoded(after command: UserCommand) -> [UInt8] {
-            _ = table.apply(command, ApplicationTable())
+            _ = table.apply(command, ApplicationTable(), at: .third)
             var writer = ByteWriter()
             table.encode(into: &writer)
             return writer.bytes
@@ -134,6 +138,32 @@ struct UserTableTests {
         #expect(one == [0, 1, 1, 97, 2, 1, 7, 1] && two == [0, 1, 1, 97, 2, 1, 8, 3, 1, 7])
         var reader = ByteReader(two)
         #expect(throws: DecodeError.unknownTag(3)) { try UserTable(from: &reader, at: .second) }
+    }
+
+    @Test("remember their last replaced passwords, from level 6 on")
+    func replacedPasswords() throws {
+        func replaced(at level: ClusterLevel, _ commands: [UserCommand]) throws -> [UInt8] {
+            var table = UserTable()
+            for command in [.add(User(name: [97], role: .app, verifier: [0]))] + commands {
+                #expect(table.apply(command, ApplicationTable(), at: level) == .ok)
+            }
+            var writer = ByteWriter()
+            table.encode(into: &writer)
+            var reader = ByteReader(writer.bytes)
+            #expect(try UserTable(from: &reader, at: level) == table)
+            return table.all[0].replacedVerifiers.flatMap(\.self)
+        }
+        func set(_ number: UInt8) -> UserCommand {
+            var change = ChangeUser(name: [97])
+            change.verifier = [number]
+            return .change(change)
+        }
+        let second = UserCommand.password(of: [97], .add([1]))
+        #expect(try replaced(at: .fifth, [set(1)]) == [])
+        #expect(try replaced(at: .sixth, [second]) == [])
+        #expect(try replaced(at: .sixth, [second, .password(of: [97], .discardOld)]) == [0])
+        #expect(try replaced(at: .sixth, [second, set(2), set(0)]) == [2, 1])
+        #expect(try replaced(at: .sixth, (1...10).map(set)) == [9, 8, 7, 6, 5, 4, 3, 2])
     }
 
     @Test("are limited in number")

@@ -22,6 +22,9 @@ int log_store_write_back(int file, int64_t offset, int64_t count);
 /// exists, `EINVAL` or `ENOSYS` if the file system or the kernel lacks support.
 int log_store_rename_new(const char *old_name, const char *new_name);
 
+/// Returns 1 if the path exists on a file system that has no disk, such as a tmpfs.
+int log_store_is_in_memory(const char *path);
+
 /// Makes SQLite merge adjacent writes (see merging_vfs.c), in all databases that this process opens
 /// from now on.
 void log_store_merge_writes(void);

@@ -36,6 +36,7 @@ package enum PolicyCommand: Sendable {
     case set(SessionPolicy)
     case end(EndPolicy)
     case list
+    case preview(SessionPolicy)
 
     /// The request for one group.
     var action: Action {
@@ -43,12 +44,29 @@ package enum PolicyCommand: Sendable {
         case .set(let policy): .write(.setPolicy(policy), reply: Self.reply)
         case .end(let end): .write(.endPolicy(end), reply: Self.reply)
         case .list: .read { .array($0.policyList.map(\.listed)) }
+        case .preview(let policy):
+            .readSessions { machine, now in
+                let found = machine.preview(policy, now: now)
+                return .array([.number(found.sessions), .number(found.ended)])
+            }
         }
     }
 
     static func reply(to outcome: Outcome) -> RESPValue {
         guard case .conflict(let revision) = outcome else { return outcome.reply }
         return .error("CONFLICT the policy already has revision \(revision); use a higher one")
+    }
+
+    /// Adds the groups' previews; `nil` if one is malformed.
+    static func sum(_ previews: [RESPValue]) -> RESPValue? {
+        var (sessions, ended): (Int64, Int64) = (0, 0)
+        for preview in previews {
+            guard case .array(let counts) = preview, case .integer(let all)? = counts.first,
+                case .integer(let part)? = counts.last
+            else { return nil }
+            (sessions, ended) = (sessions &+ all, ended &+ part)
+        }
+        return .array([.integer(sessions), .integer(ended)])
     }
 
     /// Merges the groups' lists: each policy at its highest revision, with the number of groups
@@ -116,6 +134,14 @@ extension CommandTable {
             RequestReader.endPolicy
         ),
         .init(
+            "HOLDFAST POLICY PREVIEW name [option...] [SLOT slot]",
+            "Estimates a policy's sessions, and how many a SET with these options would end.",
+            .admin,
+            .cluster,
+            .report,
+            RequestReader.previewPolicy
+        ),
+        .init(
             "HOLDFAST POLICY LIST [SLOT slot]",
             "Lists the policies.",
             .monitor,
@@ -150,6 +176,13 @@ extension RequestReader {
             }
         }
         return Self.operation(.end(command), slot)
+    }
+
+    func previewPolicy(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let (slot, optionsEnd) = try trailingSlot(frame)
+        guard optionsEnd >= 4 else { throw .arity("holdfast|policy|preview") }
+        let policy = try readPolicy(frame, named: try policyName(frame, 3), optionsEnd: optionsEnd)
+        return Self.operation(.preview(policy), slot)
     }
 
     func listPolicies(_ frame: RequestFrame) throws(ErrorReply) -> Operation {

@@ -97,6 +97,14 @@ extension CommandTable {
             .report,
             RequestReader.matchVerifier
         ),
+        .init(
+            "HOLDFAST USERS REPLACED name [verifier]",
+            "Returns the salts of a user's replaced passwords, or 1 if one had this verifier.",
+            .admin,
+            .cluster,
+            .report,
+            RequestReader.readReplaced
+        ),
     ]
 }
 
@@ -165,10 +173,32 @@ extension RequestReader {
 
     func matchVerifier(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let (name, verifier) = (try userName(frame, 3), try verifier(frame, 4))
-        let action = Action.read { machine in
-            .number(machine.userList.count { $0.name == name && $0.verifiers.contains(verifier) })
+        return Self.read(user: name) { .number($0?.verifiers.count { $0 == verifier } ?? 0) }
+    }
+
+    func readReplaced(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        guard frame.count <= 5 else { throw .syntax }
+        let sought = frame.count == 5 ? try verifier(frame, 4) : nil
+        return Self.read(user: try userName(frame, 3)) { user in
+            let replaced = user?.replacedVerifiers ?? []
+            if let sought { return .number(replaced.contains(sought) ? 1 : 0) }
+            // A generated password has no salt.
+            return .array(
+                replaced.map {
+                    .bulk($0.split(separator: UInt8(ascii: "$")).dropFirst().dropLast().first ?? [])
+                }
+            )
         }
-        var step = KeyedOperation(slot: 0, action: action)
+    }
+
+    private static func read(
+        user name: ArraySlice<UInt8>,
+        _ reply: @escaping @Sendable (User?) -> RESPValue
+    ) -> Operation {
+        var step = KeyedOperation(
+            slot: 0,
+            action: .read { reply($0.userList.first { $0.name == name }) }
+        )
         step.reach = .anyNode
         return .keyed(step)
     }

@@ -338,6 +338,7 @@ package struct Join: Sendable {
         switch operation {
         case .sessionKeys(let request): return request.joined(values)
         case .policy(.list): return PolicyCommand.joined(values)
+        case .policy(.preview): return PolicyCommand.sum(values)
         case .policy, .raiseLevel, .users: return values.first
         case .login, .alive, .applications: return nil
         case .events: return EventCursor.joined(values, of: groups.cluster)

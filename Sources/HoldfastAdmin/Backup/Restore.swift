@@ -346,6 +346,7 @@ package struct Restore {
         summary.uncoveredKeys += keys.uncovered.values.reduce(0, +)
         summary.uncoveredDatabases.formUnion(keys.uncovered.keys)
         machine.withdrawAllLevels()
+        machine.forgetLastBackup()
         if endsAll { summary.ended += machine.revokeAllSessions(note) }
         for id in ended[group] ?? [] {
             let handle = id.handle

@@ -33,7 +33,9 @@ struct CertificateWatch {
                 context.reloadCertificates()
             }
             // If they could not be read, try again.
-            if didReload == true { loadedStatuses = statuses }
+            guard didReload == true else { continue }
+            loadedStatuses = statuses
+            context.encryption.warnOfCertificate(context.logger)
         }
     }
 }

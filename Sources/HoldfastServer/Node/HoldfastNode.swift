@@ -53,11 +53,10 @@ package struct HoldfastNode: Service {
         let localNode = try options.localNode(in: configuration, logger)
         // Raises the limit of open files.
         _ = OpenFiles.process
-        let directory = options.directory(of: localNode, logger)
+        let directory = options.directory(of: localNode)
+        logger.notice("using the data directory", metadata: ["directory": "\(directory)"])
         manager.starting("reading the keys")
         let keys = try NodeKeys.read(configuration.atRest)
-        keys.keepOutOfSwap(logger)
-        warn(of: configuration, localNode, logger)
         let encryption = try Encryption(
             of: localNode,
             in: configuration,
@@ -68,6 +67,8 @@ package struct HoldfastNode: Service {
         var ports = try await Ports.bind(localNode, logger) {
             manager.starting("waiting until the host name has an address of this machine")
         }
+        let setup = SetupCheck(options, localNode, keys, encryption, ports)
+        setup.run(configuration, logger)
         let http = HttpServer(
             gateway: configuration.gateway,
             connectionsMax: configuration.limits.httpConnectionsMax,
@@ -96,14 +97,12 @@ package struct HoldfastNode: Service {
             DeathReport(skips: recovery.skips(in: directory), logger: logger).run(on: &recovered)
             return try await startServing(
                 configuration,
-                localNode,
-                encryption,
+                setup,
                 ports,
                 loops,
                 recovered,
                 space,
                 http,
-                options,
                 manager,
                 logger
             )
@@ -119,71 +118,19 @@ package struct HoldfastNode: Service {
         return { memory.withLockedValue { $0.check(limit: limit, logger) } }
     }
 
-    /// Warns of settings that make a node unsafe, or hard to reach.
-    static func warn(
-        of configuration: ClusterConfiguration,
-        _ localNode: NodeConfiguration,
-        _ logger: Logger
-    ) {
-        if !configuration.atRest.seals {
-            logger.warning("encryption at rest is off: anybody who gets the disk can read its data")
-        }
-        if configuration.transport == nil, !HostName.isLoopback(localNode.host) {
-            logger.warning(
-                """
-                connections are not encrypted. Once no node will go back to an earlier release, \
-                add 'transport: {peers: both, clients: both}' to the configuration of all nodes, \
-                then replace 'both' by 'tls'
-                """
-            )
-        }
-        if configuration.replicas != nil,
-            let (one, other) = configuration.nodes.zonesThatDifferInCase
-        {
-            logger.warning(
-                "two zones differ only in case, and count as two: correct 'zone', then rebalance",
-                metadata: ["zones": "\(one),\(other)"]
-            )
-        }
-        warn(of: configuration.gateway, logger)
-        guard let node = configuration.nodes.first(where: { HostName.isWildcard($0.host) }) else {
-            return
-        }
-        logger.warning(
-            """
-            'host' is not an address of one machine: nodes and clients on other machines cannot \
-            find this node. Set 'host' to the name or address that they use, and 'listen' to the \
-            present value
-            """,
-            metadata: ["node": "\(node.name)", "host": "\(node.host)"]
-        )
-    }
-
-    static func warn(of gateway: Gateway, _ logger: Logger) {
-        if gateway.mayDuplicateCookie {
-            logger.warning(
-                """
-                if the application's cookie has a Domain or another Path than /, a new id locks \
-                the browser out: set gateway.cookie-attributes to those of the application
-                """
-            )
-        }
-    }
-
     /// Runs step 5 of startup.
     private static func startServing(
         _ configuration: ClusterConfiguration,
-        _ localNode: NodeConfiguration,
-        _ encryption: Encryption,
+        _ setup: SetupCheck,
         _ ports: Ports,
         _ loops: MultiThreadedEventLoopGroup,
         _ recovered: RecoveredNode,
         _ space: DiskSpace,
         _ http: HttpServer,
-        _ options: NodeOptions,
         _ manager: ServiceManager,
         _ logger: Logger
     ) async throws(StartError) -> HoldfastNode {
+        let (localNode, encryption) = (setup.node, setup.encryption)
         space.faults.set(.applyRecord, recovered.replicas[0].onApply == nil)
         let (context, reactors) = recovered.makeReactors(
             on: Array(loops.makeIterator()),
@@ -220,7 +167,7 @@ package struct HoldfastNode: Service {
             )
         }
         http.stage = .running(ObservedNode(context, LocalClient(reactors)))
-        let reloader = NodeReload(options, context, reactors, http)
+        let reloader = NodeReload(setup, context, reactors, http)
         context.diagnosis.withLockedValue { $0 = Diagnosis(reloader: reloader, http: http) }
         return HoldfastNode(
             context: context,

@@ -91,7 +91,7 @@ final class NodeContext: Sendable {
         logger: Logger
     ) {
         self.configuration = configuration
-        currentLimits = NIOLockedValueBox(OpenFiles.process.fit(configuration.limits, logger))
+        currentLimits = NIOLockedValueBox(OpenFiles.process.fit(configuration.limits))
         self.localNode = localNode
         shared = SharedState(
             of: localNode.id,

@@ -22,7 +22,7 @@ import Secrets
 
 /// Used by one task at a time.
 final class NodeReload: Sendable {
-    private let options: NodeOptions
+    private let setup: SetupCheck
     private let context: NodeContext
     private let reactors: [Reactor]
     private let http: HttpServer
@@ -30,10 +30,10 @@ final class NodeReload: Sendable {
     private let latest: NIOLockedValueBox<ClusterConfiguration>
 
     private var logger: Logger { context.logger }
+    private var options: NodeOptions { setup.options }
 
-    init(_ options: NodeOptions, _ context: NodeContext, _ reactors: [Reactor], _ http: HttpServer)
-    {
-        self.options = options
+    init(_ setup: SetupCheck, _ context: NodeContext, _ reactors: [Reactor], _ http: HttpServer) {
+        self.setup = setup
         self.context = context
         self.reactors = reactors
         self.http = http
@@ -56,10 +56,25 @@ final class NodeReload: Sendable {
             status.isSuccessful = isSuccessful
             if isSuccessful { status.succeededAt = NodeContext.unixSeconds }
         }
+        checkSetup(logger)
         guard hasNewKeys else { return }
         context.reportKeys()
         context.disk.startCleaning()
         context.snapshots.reseal()
+    }
+
+    /// Logs the warnings about the settings in force. Blocks the thread.
+    func checkSetup(_ logger: Logger) {
+        var running = context.configuration
+        (running.gateway, running.limits, running.nodes) = latest.withLockedValue {
+            ($0.gateway, $0.limits, $0.nodes)
+        }
+        setup.run(running, logger)
+    }
+
+    /// Warns of the files that would fail the next start. Blocks the thread.
+    func checkFiles(_ logger: Logger) {
+        setup.checkFiles(of: context.configuration, latest: latest.withLockedValue(\.self), logger)
     }
 
     private func reloadConfiguration() -> Bool {
@@ -89,9 +104,8 @@ final class NodeReload: Sendable {
             changed.removeAll { $0 == "log-level" }
             logger.notice("'log-level' has changed, but --log-level overrides it")
         }
-        if new.gateway != old.gateway { HoldfastNode.warn(of: new.gateway, logger) }
         http.apply(new.gateway, connectionsMax: new.limits.httpConnectionsMax)
-        if new.limits != old.limits { apply(OpenFiles.process.fit(new.limits, logger)) }
+        if new.limits != old.limits { apply(OpenFiles.process.fit(new.limits)) }
         logger.notice(
             "the configuration was read again",
             metadata: ["applied": "\(changed.isEmpty ? "nothing" : changed.joined(separator: ","))"]

@@ -88,7 +88,10 @@ package struct NodeOptions: Sendable {
         joins || node.joins ? .join : .bootstrap
     }
 
-    func directory(of node: NodeConfiguration, _ logger: Logger) -> String {
-        DataPath.resolve(data ?? node.defaultDirectory, logger)
+    /// The data directory as it was given, which may be relative.
+    func givenDirectory(of node: NodeConfiguration) -> String { data ?? node.defaultDirectory }
+
+    func directory(of node: NodeConfiguration) -> String {
+        DataPath.resolve(givenDirectory(of: node))
     }
 }

@@ -6,7 +6,6 @@
 // their clients simply reconnect.
 
 import ClusterConfig
-import Logging
 import NodeBasics
 
 struct OpenFiles {
@@ -27,25 +26,9 @@ struct OpenFiles {
     }
 
     /// Returns the limits with no more clients than can connect.
-    func fit(_ limits: ServerLimits, _ logger: Logger) -> ServerLimits {
+    func fit(_ limits: ServerLimits) -> ServerLimits {
         var limits = limits
-        limits.clientsMax = clientsMax(limits.clientsMax, logger)
+        limits.clientsMax = min(limits.clientsMax, clientsMax(besideHTTP: 0))
         return limits
-    }
-
-    /// Returns how many of the `configured` clients can connect.
-    func clientsMax(_ configured: Int, _ logger: Logger) -> Int {
-        let available = clientsMax(besideHTTP: 0)
-        guard configured > available else { return configured }
-        logger.warning(
-            """
-            fewer clients than configured can connect (limits.clients): raise the limit of open \
-            files, such as LimitNOFILE= in a systemd unit
-            """,
-            metadata: [
-                "clients": "\(available)", "configured": "\(configured)", "open-files": "\(limit)",
-            ]
-        )
-        return available
     }
 }

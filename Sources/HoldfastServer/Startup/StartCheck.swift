@@ -29,7 +29,7 @@ package struct StartCheck {
         var lines = ["\(options.path) is valid: \(count) \(count == 1 ? "node" : "nodes")"]
         switch choice {
         case .one(let node, let reason) where isHere(node, configuration):
-            let directory = options.directory(of: node, logger)
+            let directory = options.directory(of: node)
             let user = try becomeOwner(of: directory)
             let found = try await check(node, directory, configuration)
             lines.append("this is \(node.name) (\(reason))\(user): \(found)")
@@ -42,7 +42,7 @@ package struct StartCheck {
             // One directory cannot be that of several nodes.
             if options.data != nil { _ = try choice.require() }
             for node in nodes where isHere(node, configuration) {
-                let directory = options.directory(of: node, logger)
+                let directory = options.directory(of: node)
                 lines.append("\(node.name): \(try await check(node, directory, configuration))")
             }
             lines.append("\(problem), so a start needs --node or HOLDFAST_NODE")
@@ -77,19 +77,20 @@ package struct StartCheck {
         _ configuration: ClusterConfiguration
     ) async throws(StartError) -> String {
         let keys = try NodeKeys.read(configuration.atRest)
-        HoldfastNode.warn(of: configuration, node, logger)
         var memory = MemoryWatch()
         memory.check(limit: configuration.limits.memoryBytesMax, logger)
-        _ = try Encryption(of: node, in: configuration, atRest: keys.keys.ring, logger)
+        let encryption = try Encryption(of: node, in: configuration, atRest: keys.keys.ring, logger)
         let access = DirectoryAccess(directory)
         try access.require()
-        var ports = "the ports are free"
+        var bound: Ports?
         do throws(StartError) {
-            try await Ports.bind(node, logger).close()
+            bound = try await Ports.bind(node, logger)
+            bound?.close()
         } catch {
             guard access.isInUse else { throw error }
-            ports = "the node is running"
         }
+        let ports = bound == nil ? "the node is running" : "the ports are free"
+        SetupCheck(options, node, keys, encryption, bound).checkSettings(configuration, logger)
         let recovery = NodeRecovery(
             configuration: configuration,
             localNode: node,

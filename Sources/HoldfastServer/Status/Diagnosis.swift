@@ -1,4 +1,5 @@
-// Answers HOLDFAST REPORT, from which `holdfast report` writes a file for a bug report.
+// Answers HOLDFAST REPORT, from which `holdfast report` writes a file for a bug report, and
+// `holdfast doctor` learns the set-up. It runs outside the event loops, because it reads files.
 //
 // It must never return a secret, a session's id, a subject, or the address of a client.
 
@@ -15,11 +16,39 @@ struct Diagnosis: Sendable {
 
     func reply(of node: NodeContext) -> RESPValue {
         let settings = (reloader?.settings ?? [:]).sorted { $0.key < $1.key }
+        let setup = WarningList()
+        let logger = Logger(label: "setup") { _ in setup }
+        reloader?.checkSetup(logger)
+        reloader?.checkFiles(logger)
         return .map([
+            .init("setup", .array(setup.warnings.withLockedValue(\.all).map(\.reply))),
             .init("settings", .map(settings.map { RESPPair(key: .text($0), value: .text($1)) })),
             .init("metrics", .text(http.map { Metrics(of: node, $0).text } ?? "")),
             .init("warnings", .array(RecentWarnings.process.withLockedValue(\.all).map(\.reply))),
         ])
+    }
+}
+
+/// Keeps warnings instead of logging them, whatever the node's `log-level`.
+private struct WarningList: LogHandler {
+    let warnings = NIOLockedValueBox(RecentWarnings())
+    var logLevel = Logger.Level.warning
+    var metadata: Logger.Metadata = [:]
+
+    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+        get { metadata[key] }
+        set { metadata[key] = newValue }
+    }
+
+    func log(event: LogEvent) {
+        warnings.withLockedValue {
+            $0.add(
+                "\(event.message)",
+                event.level,
+                event.metadata ?? [:],
+                at: NodeContext.unixSeconds
+            )
+        }
     }
 }
 

@@ -16,7 +16,7 @@ package struct SessionKeyRule: Equatable, Sendable {
     package static let textBytesMax = 200
     package static let rememberSecondsMax = 30 * 86_400
     /// Each new or deleted key is compared with all rules.
-    static let countMax = 64
+    package static let countMax = 64
 
     package init(prefix: [UInt8]) { self.prefix = prefix }
 

@@ -4,6 +4,7 @@
 //
 // It must never change anything, and must work while a node has the directory open.
 
+import CLogStore
 import Glibc
 package import NodeBasics
 package import RaftCore
@@ -80,7 +81,12 @@ package struct DirectoryAccess {
         )
     }
 
-    private func requireCreatable() throws(StartError) {
+    /// Whether a reboot empties the directory, which need not exist yet.
+    package var isInMemory: Bool {
+        log_store_is_in_memory(access(path, F_OK) == 0 ? path : existingParent.path) != 0
+    }
+
+    private var existingParent: (path: String, status: stat) {
         var parent = path.utf8[...]
         var status = stat()
         var existing: String
@@ -90,6 +96,11 @@ package struct DirectoryAccess {
             existing =
                 end == nil ? "." : parent.isEmpty ? "/" : String(decoding: parent, as: UTF8.self)
         } while stat(existing, &status) != 0 && !parent.isEmpty
+        return (existing, status)
+    }
+
+    private func requireCreatable() throws(StartError) {
+        let (existing, status) = existingParent
         let start = "the data directory \(path) cannot be"
         guard status.st_mode & S_IFMT == S_IFDIR else {
             throw refusal(

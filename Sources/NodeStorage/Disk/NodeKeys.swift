@@ -22,13 +22,14 @@ package final class NodeKeys: Sendable {
     package let keys: SealingKeys
     private let source: KeySource?
     private let usage = NIOLockedValueBox(Usage())
-    /// Whether it was logged that the keys cannot be locked in memory.
-    private let isLockFailureLogged = NIOLockedValueBox(false)
+    /// Why the keys are not locked in memory.
+    private let lockFailure = NIOLockedValueBox<String?>(nil)
     private let isReloadFailed = NIOLockedValueBox(false)
 
     init(_ keys: SealingKeys, source: KeySource? = nil) {
         self.keys = keys
         self.source = source
+        if let ring = keys.ring { lockInMemory(ring) }
     }
 
     /// Reads the keys for the first time.
@@ -40,13 +41,23 @@ package final class NodeKeys: Sendable {
         }
     }
 
-    // MARK: Swap
+    // MARK: Warnings
 
-    /// Keeps the keys out of swap. If files are encrypted, warns if sessions can reach the disk
-    /// unencrypted through swap.
-    package func keepOutOfSwap(_ logger: Logger) {
-        guard let ring = keys.ring else { return }
-        lockInMemory(ring, logger)
+    private func lockInMemory(_ ring: KeyRing) {
+        lockFailure.withLockedValue { $0 = ring.lockInMemory() }
+    }
+
+    /// Warns if the keys or, with encrypted files, the sessions can reach the disk through swap.
+    package func warnOfSwap(_ logger: Logger) {
+        if let reason = lockFailure.withLockedValue(\.self) {
+            logger.warning(
+                """
+                the keys cannot be locked in memory, and may reach swap: raise the limit of locked \
+                memory (LimitMEMLOCK in a systemd unit, ulimit -l)
+                """,
+                metadata: ["reason": "\(reason)", "check": "swap"]
+            )
+        }
         let areas = keys.current == nil ? [] : SwapSpace().exposed()
         guard !areas.isEmpty else { return }
         logger.warning(
@@ -55,25 +66,19 @@ package final class NodeKeys: Sendable {
             (swapoff -a), encrypt it, or keep this process out of it (MemorySwapMax=0 in its \
             systemd unit)
             """,
-            metadata: ["swap": "\(areas.joined(separator: ", "))"]
+            metadata: ["swap": "\(areas.joined(separator: ", "))", "check": "swap"]
         )
     }
 
-    /// Locks the keys in memory. Logs a failure once.
-    private func lockInMemory(_ ring: KeyRing, _ logger: Logger) {
-        guard let reason = ring.lockInMemory(),
-            !isLockFailureLogged.withLockedValue({ reported in
-                defer { reported = true }
-                return reported
-            })
-        else { return }
-        logger.warning(
-            """
-            the keys cannot be locked in memory, and may reach swap: raise the limit of locked \
-            memory (LimitMEMLOCK in a systemd unit, ulimit -l)
-            """,
-            metadata: ["reason": "\(reason)"]
-        )
+    /// Returns why the keys file would fail the next start; `nil` if it would not.
+    package func problemOfFile() -> String? {
+        guard case .file(let path)? = source, let old = keys.ring else { return nil }
+        do {
+            let ring = try KeyFile.read(path)
+            return needed(of: old).first { !ring.contains($0) }.map { "\(path) lacks key \($0)" }
+        } catch {
+            return "\(error)"
+        }
     }
 
     // MARK: Keys in use
@@ -134,7 +139,7 @@ package final class NodeKeys: Sendable {
             logger.notice("the keys have not changed", metadata: ["active": "\(old.active)"])
             return false
         }
-        lockInMemory(ring, logger)
+        lockInMemory(ring)
         keys.replace(with: ring)
         // A write in progress may still use the old key, so count it as in use until the threads
         // report again. Do this after the replacement: every such write has then started, and its

@@ -22,3 +22,8 @@ package struct Signals: Equatable, Sendable {
         lastBackup = try reader.readVarint()
     }
 }
+
+extension StateMachine {
+    /// For a restore: the old cluster's backups lack all that the new one will store.
+    package mutating func forgetLastBackup() { signals.lastBackup = 0 }
+}

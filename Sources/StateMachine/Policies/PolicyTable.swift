@@ -96,7 +96,7 @@ extension PolicyRecord {
     /// Returns the session's payload with its timeouts clamped to the policy's limits, or `nil` if
     /// nothing changes. If the new limits would have ended the session before the policy changed,
     /// it ends at the time of the change.
-    fileprivate func clamped(_ session: SessionView) -> [UInt8]? {
+    func clamped(_ session: SessionView) -> [UInt8]? {
         // A session that expired before the change keeps its deadline.
         guard session.deadline > changedAt else { return nil }
         let old = session.touchRule

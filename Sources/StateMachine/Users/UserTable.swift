@@ -39,6 +39,9 @@ package struct User: Equatable, Sendable {
     package var verifier: ArraySlice<UInt8>
     /// The hash of the previous password, while that is still valid.
     package var oldVerifier: ArraySlice<UInt8>?
+    /// The hashes of the passwords that have ended, the newest first. The tool asks for them, so
+    /// that it brings no leaked password back.
+    package var replacedVerifiers: [ArraySlice<UInt8>] = []
 
     package init(name: ArraySlice<UInt8>, role: UserRole, verifier: ArraySlice<UInt8>) {
         self.name = name
@@ -97,7 +100,11 @@ struct UserTable: Equatable, Sendable {
 
     /// Applies a change. Returns `notStored` if the user to add exists, or the user to change or
     /// remove does not.
-    mutating func apply(_ command: UserCommand, _ applications: ApplicationTable) -> Outcome {
+    mutating func apply(
+        _ command: UserCommand,
+        _ applications: ApplicationTable,
+        at level: ClusterLevel
+    ) -> Outcome {
         do throws(ErrorReply) {
             switch command {
             case .add(let user): return add(user)
@@ -107,10 +114,10 @@ struct UserTable: Equatable, Sendable {
                 return add(user)
             case .move(let name, let application):
                 return try move(name, to: try applications.require(application))
-            case .change(let change): return try self.change(change)
+            case .change(let change): return try self.change(change, at: level)
             case .remove(let name): return remove(name)
             case .close: return close()
-            case .password(let name, let step): return changePassword(of: name, step)
+            case .password(let name, let step): return changePassword(of: name, step, at: level)
             }
         } catch {
             return .reply(RESPValue(error))
@@ -164,22 +171,40 @@ struct UserTable: Equatable, Sendable {
         return .ok
     }
 
-    private mutating func change(_ change: ChangeUser) throws(ErrorReply) -> Outcome {
+    private mutating func change(_ change: ChangeUser, at level: ClusterLevel) throws(ErrorReply)
+        -> Outcome
+    {
         guard let index = index(of: change.name) else { return .notStored }
+        var user = all[index]
         if let role = change.role {
-            try Self.check(role, in: all[index].application)
-            all[index].role = role
+            try Self.check(role, in: user.application)
+            user.role = role
         }
-        if let isEnabled = change.isEnabled { all[index].isEnabled = isEnabled }
+        if let isEnabled = change.isEnabled { user.isEnabled = isEnabled }
         if let verifier = change.verifier {
-            (all[index].verifier, all[index].oldVerifier) = (Array(verifier)[...], nil)
+            (user.verifier, user.oldVerifier) = (Array(verifier)[...], nil)
         }
+        store(user, at: index, level)
         return .ok
     }
 
-    private mutating func changePassword(of name: ArraySlice<UInt8>, _ step: PasswordStep)
-        -> Outcome
-    {
+    /// Replaces a user, and remembers the passwords that end.
+    private mutating func store(_ user: consuming User, at index: Int, _ level: ClusterLevel) {
+        if level.has(.replacedPasswords) {
+            let valid = user.verifiers
+            let ended = (all[index].verifiers + user.replacedVerifiers).filter {
+                !valid.contains($0)
+            }
+            user.replacedVerifiers = Array(ended.prefix(Limits.replacedPasswords))
+        }
+        all[index] = user
+    }
+
+    private mutating func changePassword(
+        of name: ArraySlice<UInt8>,
+        _ step: PasswordStep,
+        at level: ClusterLevel
+    ) -> Outcome {
         guard let index = index(of: name) else { return .notStored }
         var user = all[index]
         switch step {
@@ -192,7 +217,7 @@ struct UserTable: Equatable, Sendable {
         case .discardNew:
             (user.verifier, user.oldVerifier) = (user.oldVerifier ?? user.verifier, nil)
         }
-        all[index] = user
+        store(user, at: index, level)
         return .ok
     }
 
@@ -216,6 +241,7 @@ struct UserTable: Equatable, Sendable {
 //
 // Flag 1: the user is enabled. Flag 2, from cluster level 3 on: the old verifier follows.
 // Flag 4, from level 4 on: the application's number follows.
+// Flag 8, from level 6 on: the number of replaced verifiers follows, and then each.
 //
 // A `UserCommand`, in the log, by its first byte:
 //
@@ -235,10 +261,14 @@ extension UserTable {
         writer.writeCount(all.count)
         for user in all {
             user.encode(into: &writer)
-            let flags: UInt8 = (user.isEnabled ? 1 : 0) | (user.oldVerifier == nil ? 0 : 2)
+            var flags: UInt8 = (user.isEnabled ? 1 : 0) | (user.oldVerifier == nil ? 0 : 2)
+            if !user.replacedVerifiers.isEmpty { flags |= 8 }
             writer.write(flags | (user.application == .default ? 0 : 4))
             if let old = user.oldVerifier { writer.writeLengthPrefixed(old) }
             if user.application != .default { writer.write(user.application.number) }
+            guard flags & 8 != 0 else { continue }
+            writer.writeCount(user.replacedVerifiers.count)
+            for verifier in user.replacedVerifiers { writer.writeLengthPrefixed(verifier) }
         }
     }
 
@@ -248,12 +278,18 @@ extension UserTable {
         for _ in 0..<count {
             var user = try User(from: &reader)
             let flags = try reader.readUInt8()
-            guard flags <= (level < .third ? 1 : level < .fourth ? 3 : 7) else {
+            guard flags <= (level < .third ? 1 : level < .fourth ? 3 : level < .sixth ? 7 : 15)
+            else {
                 throw .unknownTag(flags)
             }
             user.isEnabled = flags & 1 != 0
             if flags & 2 != 0 { user.oldVerifier = Array(try reader.readVerifier())[...] }
             if flags & 4 != 0 { user.application = try ApplicationID(from: &reader) }
+            for _
+                in 0..<(flags & 8 == 0 ? 0 : try reader.readCount(limit: Limits.replacedPasswords))
+            {
+                user.replacedVerifiers.append(Array(try reader.readVerifier())[...])
+            }
             if let last = all.last, !last.name.lexicographicallyPrecedes(user.name) {
                 throw .invalid("users out of order")
             }

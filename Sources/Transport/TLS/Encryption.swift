@@ -108,11 +108,6 @@ package final class Encryption: Sendable {
         } catch {
             throw .reason(.configuration("TLS cannot be used: \(error)"))
         }
-        guard transport != nil, localNode.host.contains("_") else { return }
-        logger.warning(
-            "TLS clients refuse host names with an underscore: give the node another 'host'",
-            metadata: ["host": "\(localNode.host)"]
-        )
     }
 
     /// Creates the settings for a client program that has the cluster's configuration. If the keys
@@ -241,15 +236,7 @@ package final class Encryption: Sendable {
         let previous = try? self.contexts()
         let problem: Failure?
         do throws(Failure) {
-            let certificate = try OperatorCertificate(files, at: now)
-            warnIfHostMismatch(certificate, files, localNode)
-            if certificate.expires <= now {
-                logger?.warning(
-                    "an intermediate certificate has expired: clients that need it refuse the node",
-                    metadata: ["certificate": "\(files.certificate)"]
-                )
-            }
-            try contexts.useForClients(certificate)
+            try contexts.useForClients(OperatorCertificate(files, at: now))
             problem = nil
         } catch {
             if let old = previous?.operatorCertificate { try contexts.useForClients(old) }
@@ -259,21 +246,35 @@ package final class Encryption: Sendable {
         if let problem { throw problem }
     }
 
-    private func warnIfHostMismatch(
-        _ certificate: OperatorCertificate,
-        _ files: Transport.Files,
-        _ localNode: NodeConfiguration
-    ) {
-        guard !certificate.matchesHost(localNode.host) else { return }
-        logger?.warning(
-            """
-            the certificate does not contain the node's 'host': clients that check names refuse it
-            """,
-            metadata: ["certificate": "\(files.certificate)", "host": "\(localNode.host)"]
-        )
-    }
-
     // MARK: Reports
+
+    /// Logs why clients may refuse the node's present certificate.
+    package func warnOfCertificate(_ logger: Logger) {
+        guard let transport, let localNode else { return }
+        if localNode.host.contains("_") {
+            logger.warning(
+                "TLS clients refuse host names with an underscore: give the node another 'host'",
+                metadata: ["host": "\(localNode.host)"]
+            )
+        }
+        guard let files = transport.files, let certificate = try? contexts().operatorCertificate
+        else { return }
+        if !certificate.matchesHost(localNode.host) {
+            logger.warning(
+                """
+                the certificate does not contain the node's 'host': clients that check names \
+                refuse it
+                """,
+                metadata: ["certificate": "\(files.certificate)", "host": "\(localNode.host)"]
+            )
+        }
+        if certificate.expires <= Date() {
+            logger.warning(
+                "an intermediate certificate has expired: clients that need it refuse the node",
+                metadata: ["certificate": "\(files.certificate)"]
+            )
+        }
+    }
 
     /// Logs a problem with a connection, each kind at most once a minute.
     func report(_ problem: String, _ advice: String, from address: SocketAddress?) {

@@ -101,7 +101,7 @@ struct Dev: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let file = apply.map(SettingsFile.load)
+        let file = try apply.map(SettingsFile.load)
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
         let received = ReceivedSignals()
         let handler = Task {

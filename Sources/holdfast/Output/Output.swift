@@ -40,6 +40,8 @@ private func writeOutput(_ text: String) -> CInt {
 /// Prints an error or a notice to standard error.
 func reportError(_ text: String) { printToStandardError(["holdfast: \(text)"]) }
 
+func reportWarnings(_ texts: [String]) { for text in texts { reportError("warning: \(text)") } }
+
 /// Prints lines to standard error, as when standard output carries a backup.
 func printToStandardError(_ lines: [String]) {
     let bytes = Array(lines.map { TerminalText.line($0) + "\n" }.joined().utf8)

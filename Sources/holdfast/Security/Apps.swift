@@ -182,33 +182,24 @@ extension UserOptions {
         defer { notice.cancel() }
         let known = await cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
-        let before = await known.listing()[name]
-        let old = before?.databases ?? []
+        let before = await known.listing()[name].map(AppSetting.init)
+        let others = Settings(rules: await known.rules().map(RuleSetting.init))
         await known.require(arguments + (isForced ? ["FORCE"] : []), timeout: .seconds(30))
         await watch.finish(known, changing: "applications")
-        // The cluster looked for keys while the application could still write.
         let settled = await known.listing()
-        let new = settled[name]?.databases ?? []
-        settled[name].map(AppSetting.init)?.reportChanges(from: before.map(AppSetting.init))
-        await known.warnOfRules(in: Set(old).symmetricDifference(new))
-        let returned = settled.databasesWithKeys.filter { old.contains($0) && !new.contains($0) }
-        guard !isForced, let database = returned.first else { return settled }
-        throw CommandFailure(
-            "the change is stored, but database \(database) got keys while it went to 'default'. "
-                + "If they belong to '\(name)', give it that database again"
-        )
+        let new = settled[name].map(AppSetting.init)
+        new?.reportChanges(from: before)
+        try (new ?? AppSetting(name: name)).check(replacing: before, in: others)
+        do {
+            if !isForced, let before { try settled.checkReturns(of: before) }
+        } catch {
+            throw CommandFailure(from: error)
+        }
+        return settled
     }
 }
 
 extension KnownCluster {
-    /// Whether any but `default`, which is the first, is known to have a database.
-    var hasApplicationWithDatabase: Bool {
-        get async {
-            let listing = (try? await administer(["APPS", "LIST"])).flatMap(AppListing.init)
-            return listing?.apps.dropFirst().contains { !$0.databases.isEmpty } == true
-        }
-    }
-
     func listing() async -> AppListing {
         guard let listing = AppListing(await require(["APPS", "LIST"]))
         else { fail(.unavailable("the reply is no list of applications: is it holdfastd?")) }
@@ -216,38 +207,7 @@ extension KnownCluster {
     }
 }
 
-/// The reply to HOLDFAST APPS LIST.
-struct AppListing {
-    let apps: [ListedApp]
-    let databasesWithKeys: [Int64]
-
-    init?(_ reply: RESPValue) {
-        let fields = ReplyFields(reply)
-        guard case .array(let apps)? = fields["apps"],
-            case .array(let databases)? = fields["databases"]
-        else { return nil }
-        self.apps = apps.map { ListedApp(fields: ReplyFields($0)) }
-        databasesWithKeys = databases.compactMap { ReplyFields($0).number("database") }
-            .map(Int64.init(clamping:))
-    }
-
-    subscript(name: String) -> ListedApp? { apps.first { $0.name == name } }
-}
-
-struct ListedApp {
-    let fields: ReplyFields
-
-    var name: String { fields.text("name") ?? "?" }
-    var sessions: Int { number("sessions") }
-    var keys: Int { number("keys") }
-
-    func number(_ name: String) -> Int { Int(clamping: fields.number(name) ?? 0) }
-
-    var databases: [Int64] {
-        guard case .array(let items)? = fields["databases"] else { return [] }
-        return items.compactMap { if case .integer(let number) = $0 { number } else { nil } }
-    }
-
+extension ListedApp {
     var json: JSON {
         [
             "name": .text(name), "databases": .list(databases.map(JSON.integer)),

@@ -87,8 +87,6 @@ struct UserOptions: ParsableArguments {
 
 /// A password from a file, or a generated one.
 struct PasswordOptions: ParsableArguments {
-    static let bytesMin = 12
-
     @Option(
         help: "A file with the new password. Default: a generated one, which is printed once.",
         completion: .file()
@@ -106,8 +104,8 @@ struct PasswordOptions: ParsableArguments {
             return (new.password, { _ in new.verifier.text })
         }
         let password = readPassword(newPasswordFile)
-        guard password.utf8.count >= Self.bytesMin else {
-            fail(.usage("the password is shorter than \(Self.bytesMin) bytes"))
+        guard password.utf8.count >= UserSetting.passwordBytesMin else {
+            fail(.usage("the password is shorter than \(UserSetting.passwordBytesMin) bytes"))
         }
         return (
             password, { PasswordVerifier.scrypt(password: Array(password.utf8), salt: $0).text }
@@ -155,6 +153,7 @@ struct UsersAdd: AsyncParsableCommand {
     func run() async throws {
         let secret = password.resolve()
         let role = role.name
+        try UserSetting(name: name, role: role, app: application).check(replacing: nil)
         try await options.apply(
             { users throws(AdminFailure) in
                 try await users.add(
@@ -167,11 +166,6 @@ struct UsersAdd: AsyncParsableCommand {
             orReport: "the user '\(name)' exists already; 'holdfast users password' sets a new "
                 + "password",
             show: { password.show(name, secret.password, json: options.json) }
-        )
-        guard name.utf8.contains(UInt8(ascii: ":")) else { return }
-        reportError(
-            "the name has a colon, which ends the name in HTTP basic authentication and in URLs: "
-                + "some programs cannot send it"
         )
     }
 }
@@ -231,6 +225,7 @@ struct UsersPassword: AsyncParsableCommand {
                             throw error
                         }
                     }
+                    if stored == nil { try await warn(ifReplaced: secret.password, users) }
                     return try await users.change(
                         name,
                         ["VERIFIER", stored ?? secret.verifier(nil)]
@@ -243,7 +238,8 @@ struct UsersPassword: AsyncParsableCommand {
             let secret = password.resolve()
             try await options.apply(
                 { users throws(AdminFailure) in
-                    try await users.addPassword(of: name, verifier: secret.verifier)
+                    try await warn(ifReplaced: secret.password, users)
+                    return try await users.addPassword(of: name, verifier: secret.verifier)
                 },
                 orReport: UserOptions.unknown(name),
                 show: {
@@ -259,6 +255,13 @@ struct UsersPassword: AsyncParsableCommand {
                 show: { options.show(name, "has one password") }
             )
         }
+    }
+
+    private func warn(ifReplaced text: String, _ users: Users) async throws(AdminFailure) {
+        guard password.newPasswordFile != nil, try await users.hasReplaced(text, of: name) else {
+            return
+        }
+        reportWarnings(["this brings back a password that was replaced, and may have leaked"])
     }
 }
 
@@ -392,18 +395,6 @@ struct UsersList: AsyncParsableCommand {
             let application = user.application.map { " of \($0)" } ?? ""
             printOutput(user.name.padded(24) + user.role + application + state + passwords)
         }
-    }
-}
-
-extension Users {
-    /// Returns the stored verifier of a password; `nil` if the user does not have that password.
-    func verifier(of name: String, for password: String) async throws(AdminFailure) -> String? {
-        let candidates = PasswordVerifier.candidates(
-            for: Array(password.utf8),
-            salt: try await salt(of: name)
-        )
-        for text in candidates.map(\.text) where try await has(name, verifier: text) { return text }
-        return nil
     }
 }
 

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Bytes
 import Commands
+import HoldfastAdmin
 import HoldfastClient
 
 struct PolicyCommand: AsyncParsableCommand {
@@ -37,16 +38,20 @@ struct PolicySet: AsyncParsableCommand {
     @OptionGroup var limits: PolicyOptions
 
     func run() async throws {
-        let policy = limits.policy(named: name)
+        let setting = limits.setting(named: name)
+        let policy = setting.policy
         try await options.run { client in
-            let before = try await client.policies.list().first { $0.policy.name == name }
+            let before = try await client.policies.list().map(PolicySetting.init)[setting]
+            try setting.check(replacing: before)
+            let losses = await setting.losses(replacing: before, in: options.cluster.discover())
+            reportWarnings(losses.map { "\(setting.title): \($0)" })
             do throws(HoldfastError) {
                 try await client.policies.set(policy)
             } catch {
                 // A node of an earlier release reports only a syntax error.
                 for (option, isSet, level) in [
-                    ("count-own", limits.countOwn, 4), ("places", limits.places, 4),
-                    ("touch", limits.touch != nil, 5),
+                    ("count-own", policy.countsOwnSessions, 4), ("places", policy.tracksPlaces, 4),
+                    ("touch", policy.touchEvery != nil, 5),
                 ]
                 where isSet && error.refusal == .error {
                     reportError("note: --\(option) needs cluster level \(level)")
@@ -54,18 +59,7 @@ struct PolicySet: AsyncParsableCommand {
                 throw error
             }
             options.show(policy.report)
-            PolicySetting(policy: policy).reportChanges(from: before.map(PolicySetting.init))
-        }
-        if let asked = policy.touchEvery, asked > .zero, let idle = policy.idle,
-            case let interval = policy.touchInterval(idle: idle), interval != asked
-        {
-            let limit = interval < asked ? "at most a quarter of --idle" : "at least its default"
-            reportError("warning: --touch acts as \(Policy.text(interval)), which is \(limit)")
-        }
-        if limits.touch != nil, let limit = limits.preset?.policy(name).longestIdleTimeout,
-            policy.longestIdleTimeout ?? limit > limit
-        {
-            reportError("warning: with --touch, idle sessions outlive the preset; lower --idle")
+            setting.reportChanges(from: before)
         }
     }
 }
@@ -192,8 +186,8 @@ extension Policy {
     }
 
     private var timeoutLines: [String] {
-        let idleText = longestIdleTimeout.map { "after at most \(Self.text($0)) without use" }
-        let lifeText = lifetime.map { "\(Self.text($0)) after the login, used or not" }
+        let idleText = longestIdleTimeout.map { "after at most \($0.words) without use" }
+        let lifeText = lifetime.map { "\($0.words) after the login, used or not" }
         var lines = [
             "  ends "
                 + (idleText ?? "without use after the login's idle timeout (default 30 min), "
@@ -203,14 +197,14 @@ extension Policy {
         ]
         if let idle {
             lines.insert(
-                "  lasts at least \(Self.text(idle)) without use, unless it asks for less",
+                "  lasts at least \(idle.words) without use, unless it asks for less",
                 at: 1
             )
         }
         if let touchEvery, touchEvery > .zero {
             let interval =
-                idle.map { Self.text(touchInterval(idle: $0)) }
-                ?? "\(Self.text(touchEvery)) (at most a quarter of its idle timeout)"
+                idle.map { touchInterval(idle: $0).words }
+                ?? "\(touchEvery.words) (at most a quarter of its idle timeout)"
             lines.append("  waits for the disks only after a pause of about \(interval)")
         }
         let scope = countsOwnSessions ? "of this policy" : "of any policy"
@@ -225,7 +219,7 @@ extension Policy {
         }
         if let remember {
             let effective = max(remember, Duration.seconds(RequestBounds.rememberSecondsMin))
-            lines.append("  is remembered for at least \(Self.text(effective)) after it was ended")
+            lines.append("  is remembered for at least \(effective.words) after it was ended")
         }
         return lines
     }
@@ -234,15 +228,15 @@ extension Policy {
         var lines: [String] = []
         if let tokenLifetime {
             let effective = min(tokenLifetime, idle.map { $0 / 2 } ?? tokenLifetime)
-            lines.append("  needs a refresh token to get a new id every \(Self.text(effective))")
+            lines.append("  needs a refresh token to get a new id every \(effective.words)")
             lines.append("  counts only a refresh as a use")
             if reuse == .end { lines.append("  ends if an old refresh token is used") }
         } else if let rotateAfter {
-            lines.append("  should get a new id every \(Self.text(rotateAfter))")
+            lines.append("  should get a new id every \(rotateAfter.words)")
         }
         if let grace {
             let effective = min(grace, Duration.seconds(RequestBounds.graceSecondsMax))
-            lines.append("  accepts its previous id for at most \(Self.text(effective))")
+            lines.append("  accepts its previous id for at most \(effective.words)")
         }
         if reuse == .end, tokenLifetime == nil {
             lines.append("  ends if a previous id is used after that time")
@@ -257,7 +251,7 @@ extension Policy {
         }
         if agent != .off { lines.append("  is bound to its user agent (\(agent.rawValue))") }
         if let proofEvery {
-            lines.append("  has to prove its device key every \(Self.text(proofEvery))")
+            lines.append("  has to prove its device key every \(proofEvery.words)")
         }
         guard !lines.isEmpty else { return [] }
         switch mismatch {
@@ -270,18 +264,6 @@ extension Policy {
             )
         }
         return lines
-    }
-
-    /// Formats a duration in the largest unit without a remainder.
-    fileprivate static func text(_ duration: Duration) -> String {
-        let seconds = duration.components.seconds
-        if seconds > 2 * 86_400, case let rest = seconds % 86_400, rest > 0 {
-            return "\(text(.seconds(seconds - rest))) and \(text(.seconds(rest)))"
-        }
-        let units: [(Int64, String)] = [(86_400, "day"), (3_600, "hour"), (60, "minute")]
-        let unit = units.first { seconds >= $0.0 && seconds % $0.0 == 0 } ?? (1, "second")
-        let count = seconds / unit.0
-        return "\(count) \(unit.1)\(count == 1 ? "" : "s")"
     }
 }
 

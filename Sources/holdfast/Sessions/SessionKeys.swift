@@ -21,30 +21,37 @@ struct SessionKeysCommand: AsyncParsableCommand {
     )
 }
 
-/// Names one rule.
+/// Names rules.
 struct RuleOptions: ParsableArguments {
     @Argument(help: "The start of the keys' names, such as 'sess:' (default: that of the preset).")
     var prefix: String?
 
-    @Option(help: "The defaults of a middleware.")
-    var preset: SessionKeyPreset?
+    @Option(name: .customLong("preset"), help: "The defaults of a middleware. Can be repeated.")
+    var presets: [SessionKeyPreset] = []
 
     @Option(help: "The database of the keys, 0 to 15.")
     var database = 0
 
-    var chosenPrefix: String { prefix ?? preset?.prefix ?? "" }
-    var arguments: [String] { [chosenPrefix, "DB", "\(database)"] }
-
-    func validate() throws {
-        guard !chosenPrefix.isEmpty else {
-            throw ValidationError("name a prefix that is not empty, or a --preset")
+    func rules(remember: Seconds? = nil, exceptSuffix: String? = nil) -> [RuleSetting] {
+        (presets.isEmpty ? [nil] : presets as [SessionKeyPreset?]).map {
+            RuleSetting(
+                prefix: prefix,
+                preset: $0,
+                database: database,
+                remember: remember,
+                exceptSuffix: exceptSuffix
+            )
         }
-        guard 0...15 ~= database else { throw ValidationError("--database must be 0 to 15") }
     }
 
-    fileprivate func matches(_ rule: ReplyFields) -> Bool {
-        rule["prefix"] == .bulk(ArraySlice(chosenPrefix.utf8))
-            && rule["database"] == .number(database)
+    func validate() throws {
+        guard !rules()[0].prefix.isEmpty else {
+            throw ValidationError("name a prefix that is not empty, or a --preset")
+        }
+        guard prefix == nil || presets.count < 2 else {
+            throw ValidationError("a prefix replaces that of one --preset, not of several")
+        }
+        guard 0...15 ~= database else { throw ValidationError("--database must be 0 to 15") }
     }
 }
 
@@ -67,28 +74,25 @@ struct SessionKeysAdd: AsyncParsableCommand {
     var exceptSuffix: String?
 
     func run() async throws {
-        var arguments = ["ADD"] + rule.arguments
-        if let remember { arguments += ["REMEMBER", "\(remember.count)"] }
-        if let suffix = exceptSuffix ?? rule.preset?.lockSuffix { arguments += ["EXCEPT", suffix] }
         let cluster = await options.cluster.connect()
-        let before = await cluster.rules().first(where: rule.matches)
-        await cluster.sessionKeys(arguments)
-        guard let stored = await cluster.rules().first(where: rule.matches),
-            stored.isComplete
-        else {
-            throw CommandFailure(
-                "another command has changed the rule meanwhile; run this one again"
-            )
+        let rules = rule.rules(remember: remember, exceptSuffix: exceptSuffix)
+        let before = await cluster.rules().map(RuleSetting.init)
+        let others = Settings(apps: await cluster.listing().apps.map(AppSetting.init))
+        for rule in rules { try rule.check(replacing: before[rule], in: others) }
+        for rule in rules { await cluster.require(rule.subcommand) }
+        let listed = await cluster.rules()
+        let added = try rules.map { rule in
+            guard let stored = listed.first(where: { RuleSetting($0).title == rule.title }),
+                stored.isComplete
+            else {
+                throw CommandFailure(
+                    "another command has changed the rule meanwhile; run this one again"
+                )
+            }
+            RuleSetting(stored).reportChanges(from: before[rule])
+            return stored
         }
-        RuleSetting(stored).reportChanges(from: before.map(RuleSetting.init))
-        if rule.database == 0, !options.json, await cluster.hasApplicationWithDatabase {
-            reportError(
-                "note: this rule is for the application 'default'. For another, give --database "
-                    + "its real number from 'holdfast apps list', even if its clients select 0"
-            )
-        }
-        if let note = rule.preset?.note, !options.json { reportError("note: \(note)") }
-        printOutput(options.json ? [stored.report.json.encoded] : table([stored]))
+        printOutput(options.json ? added.map(\.report.json.encoded) : table(added))
     }
 }
 
@@ -135,26 +139,16 @@ struct SessionKeysRemove: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = await options.cluster.connect()
-        guard await cluster.sessionKeys(["REMOVE"] + rule.arguments) != .integer(0) else {
-            throw CommandFailure(
-                "database \(rule.database) has no such rule; see 'holdfast session-keys list'"
-            )
+        for prefix in rule.rules().map(\.prefix) {
+            let words = ["SESSION-KEYS", "REMOVE", prefix, "DB", "\(rule.database)"]
+            guard await cluster.require(words) != .integer(0) else {
+                throw CommandFailure(
+                    "database \(rule.database) has no such rule as '\(prefix)'; see 'holdfast "
+                        + "session-keys list'"
+                )
+            }
+            printOutput(["removed": .flag(true)], if: options.json, else: "the rule is removed")
         }
-        printOutput(["removed": .flag(true)], if: options.json, else: "the rule is removed")
-    }
-}
-
-/// A number of seconds, or a number with `s`, `m`, `h` or `d`.
-struct Seconds: ExpressibleByArgument {
-    let count: Int
-
-    var duration: Duration { .seconds(count) }
-
-    init?(argument: String) {
-        let units: [Character: Int] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
-        let unit = argument.lowercased().last.flatMap { units[$0] }
-        guard let number = UInt32(argument.dropLast(unit == nil ? 0 : 1)) else { return nil }
-        count = Int(number) * (unit ?? 1)
     }
 }
 
@@ -167,33 +161,8 @@ private func table(_ rules: [ReplyFields]) -> [String] {
 }
 
 extension KnownCluster {
-    /// Names the rules of databases that have changed hands. They stay, because a middleware may
-    /// have moved with its database.
-    func warnOfRules(in databases: Set<Int64>) async {
-        guard !databases.isEmpty else { return }
-        guard case .array(let rules)? = try? await administer(["SESSION-KEYS", "LIST"]) else {
-            return reportError(
-                "warning: databases keep their rules; see 'holdfast session-keys list'"
-            )
-        }
-        for rule in rules.map(ReplyFields.init)
-        where databases.contains(Int64(clamping: rule.number("database") ?? 0)) {
-            let database = rule.shown("database")
-            reportError(
-                "note: database \(database) keeps its rule '\(rule.shown("prefix"))', which drops "
-                    + "writes to deleted keys (\(rule.shown("marks")) now). If its owner has no "
-                    + "such sessions: 'holdfast session-keys remove PREFIX --database \(database)'"
-            )
-        }
-    }
-
-    @discardableResult
-    fileprivate func sessionKeys(_ arguments: [String]) async -> RESPValue {
-        await require(["SESSION-KEYS"] + arguments)
-    }
-
     func rules() async -> [ReplyFields] {
-        guard case .array(let rules) = await sessionKeys(["LIST"]) else {
+        guard case .array(let rules) = await require(["SESSION-KEYS", "LIST"]) else {
             fail(.unavailable("the reply is no list of rules: is it holdfastd?"))
         }
         return rules.map(ReplyFields.init)
@@ -201,15 +170,9 @@ extension KnownCluster {
 }
 
 extension ReplyFields {
-    var isComplete: Bool { number("groups") == number("of") }
-
     fileprivate func shown(_ name: String) -> String {
         if let number = number(name) { return name == "remember" ? "\(number)s" : "\(number)" }
         return bytes(name).isEmpty ? "-" : TerminalText.line(bytes(name))
-    }
-
-    func bytes(_ name: String) -> [UInt8] {
-        if case .bulk(let bytes) = self[name] { Array(bytes) } else { [] }
     }
 
     fileprivate var report: Report {

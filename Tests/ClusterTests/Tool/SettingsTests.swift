@@ -82,7 +82,9 @@ struct SettingsTests {
                 ).text
             }
             _ = try tool("policy set mobile --preset mobile")
-            #expect(try tool("policy set mobile --places").contains("grace: 30 -> (not set)"))
+            #expect(
+                try tool("policy set mobile --places").contains("grace: 30 seconds -> (not set)")
+            )
             let (first, second) = (cluster.data("first"), cluster.data("second"))
             try write("lost 1", to: first)
             try write("# nothing", to: second)
@@ -90,6 +92,86 @@ struct SettingsTests {
                 try tool("restore backup --node n1 --revoked \(first) --revoked \(second)")
                     .contains("line 1 says")
             )
+        }
+    }
+
+    @Test("a change says what it ends, and brings no replaced password back")
+    func harm() async throws {
+        try await TestCluster.with(nodeCount: 1, settings: [Company.timing]) { cluster in
+            let (company, path) = (try Company(cluster), cluster.data("settings.yaml"))
+            let shop = try company.connect("shop")
+            for name in ["alice", "bob"] { _ = try shop.ask("SESSION CREATE \(name)") }
+            try write("policies: {default: {ttl: 1h}}", to: path)
+            #expect(
+                try company.tool("apply \(path) --dry-run").contains("about 0 of its 2 sessions")
+            )
+
+            try write("users: {shop: {role: app, app: shop, password-file: password}}", to: path)
+            // A generated password, and a chosen one.
+            for password in [company.passwords["shop"] ?? "", "a password that leaks"] {
+                try write(password, to: cluster.data("password"))
+                try company.tool("apply \(path)")
+                try company.tool("users password shop")
+                #expect(try company.tool("apply \(path)", exits: 78).contains("was replaced"))
+            }
+            let back = "users password shop --new-password-file \(cluster.data("password"))"
+            #expect(try company.tool(back).contains("was replaced"))
+            #expect(try company.tool("apply \(path)").contains("nothing to change"))
+
+            let rules = try company.tool("session-keys add --preset rails --preset gitea")
+            #expect(rules.contains("\n2:: ") && rules.contains("\ngitea: "))
+        }
+    }
+
+    @Test("several policies are applied in one run, although each needs a sweep")
+    func sweeps() async throws {
+        try await TestCluster.with(nodeCount: 1, settings: [Company.timing]) { cluster in
+            let (company, path) = (try Company(cluster), cluster.data("settings.yaml"))
+            let shop = try company.connect("shop")
+            // Only the group of this database is slow.
+            for batch in 0..<20 {
+                _ = try shop.ask(
+                    "MSET " + (0..<1_000).map { "\(batch):\($0) a" }.joined(separator: " ")
+                )
+            }
+            try write("policies: {a: {idle: 1h}, b: {idle: 1h}, c: {idle: 1h}}", to: path)
+            #expect(try company.tool("apply \(path)").hasSuffix("done\n"))
+        }
+    }
+
+    @Test("the doctor finds unexplained keys, and a file that would fail the next start")
+    func unexplained() async throws {
+        try await TestCluster.with(nodeCount: 1, settings: [Company.timing]) { cluster in
+            let company = try Company(cluster)
+            let shop = try company.connect("shop")
+            for number in 0..<12 {
+                for command in [
+                    "SETEX v2:\(UUID()) 3600 alice", "INCR hits:\(number)",
+                    "SET job:\(number) a EX 200",
+                ] {
+                    _ = try shop.ask(command)
+                }
+            }
+            let findings = try company.tool("doctor", exits: 1)
+            #expect(
+                findings.matches(of: /\d+ keys that begin with \S+/).map(\.0) == [
+                    "12 keys that begin with v2:,"
+                ]
+            )
+            #expect(!findings.contains("[setup]"))
+
+            let copy = cluster.configurationPath + ".moved"
+            try FileManager.default.moveItem(atPath: cluster.configurationPath, toPath: copy)
+            let edited = try String(contentsOfFile: copy, encoding: .utf8)
+                .replacing(/cluster-id: .*/, with: "cluster-id: \(UUID())")
+            try write(edited + "\nsentinel-name: other", to: cluster.configurationPath)
+            let later = try cluster.holdfast(["doctor", "--other-keys", "v2:", "--config", copy])
+                .text
+            #expect(
+                later.contains("[setup] n1: the node would not start again")
+                    && !later.contains("[sessions]")
+            )
+            #expect(later.contains("was not read again: send SIGHUP (settings: sentinel-name)"))
         }
     }
 

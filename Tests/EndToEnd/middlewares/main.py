@@ -213,6 +213,10 @@ class Run:
                 self.load("crashes", names, functools.partial(crash, cluster, nodes, sick))
             if "race" in self.options.phases and not self.options.short:
                 self.race(cluster, "holdfast", names, kills_leader=True)
+            with self.step("the doctor", *self.passing(names)):
+                findings = json.loads(cluster.tool("doctor --json", check=False))["findings"]
+                wrong = [each["problem"] for each in findings if each["check"] in ("sessions", "rules", "setup")]
+                expect(not wrong, f"it is not content with the guide's set-up: {wrong}")
 
     def through_upgrade(self, names: list[str]) -> None:
         cluster = stores.Cluster(self.options.binaries, self.work / f"upgrade-{names[0]}", is_spread=False, can_cut=False)

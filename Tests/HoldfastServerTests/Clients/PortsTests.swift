@@ -102,16 +102,17 @@ struct PortsTests {
         #expect(words.first?.contains("'n1.sessions' has no address: unknown name") == true)
     }
 
-    @Test("warn of a name that leads only to loopback, unless that is meant")
+    @Test("notice a name that leads only to loopback, unless that is meant")
     func onlyLoopback() async throws {
         var listening = node("db1")
         listening.listen = "db1"
-        for meant in [node("localhost"), listening] {
-            #expect(await complaint(meant, lookup([["127.0.1.1"]])) == nil)
+        for (node, isHidden) in [
+            (node("localhost"), false), (listening, false), (node("db1"), true),
+        ] {
+            let ports = try await Ports.bind(node, log.logger, lookup: lookup([["127.0.1.1"]]))
+            ports.close()
+            #expect(ports.isHidden == isHidden)
         }
-        #expect(log.all(with: "only loopback addresses").isEmpty)
-        #expect(await complaint(node("db1"), lookup([["127.0.1.1"]])) == nil)
-        #expect(log.all(with: "only loopback addresses").count == 1)
     }
 
     @Test("are refused with the true reason if the host is another machine")

@@ -1,20 +1,18 @@
 // The number of clients that can connect.
 
-import Logging
 import NodeBasics
 import Testing
 
+@testable import ClusterConfig
 @testable import HoldfastServer
 
 @Suite("Open files")
 struct OpenFilesTests {
-    private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-
     @Test("clients leave enough open files for the node")
     func clients() {
         let limits = [(65_536, 10_000), (10_768, 10_000), (10_767, 9_999), (1_024, 256), (100, 1)]
         for (limit, clients) in limits {
-            #expect(OpenFiles(limit: limit).clientsMax(10_000, logger) == clients)
+            #expect(OpenFiles(limit: limit).fit(ServerLimits()).clientsMax == clients)
         }
     }
 

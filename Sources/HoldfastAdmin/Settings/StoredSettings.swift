@@ -1,16 +1,19 @@
 // Reads the policies, applications, users and rules of a cluster, and prints them as a file.
 
 import Bytes
-import ClusterStatus
-import HoldfastAdmin
+package import ClusterStatus
 import HoldfastClient
 import HoldfastWire
 
-struct Settings {
+package struct Settings: Sendable {
     var policies: [PolicySetting] = []
     var apps: [AppSetting] = []
     var users: [UserSetting] = []
     var rules: [RuleSetting] = []
+
+    package init(apps: [AppSetting] = [], rules: [RuleSetting] = []) {
+        (self.apps, self.rules) = (apps, rules)
+    }
 
     /// Without the default application, unless that has a limit.
     private var chosenApps: [AppSetting] {
@@ -22,7 +25,7 @@ struct Settings {
             .flatMap(\.self)
     }
 
-    var yaml: [String] {
+    package var yaml: [String] {
         func named(_ name: String, _ setting: some Setting) -> [String] {
             ["  \(JSON.quote(name)):" + (setting.lines.isEmpty ? " {}" : "")]
                 + setting.lines.map { "    " + $0 }
@@ -34,15 +37,17 @@ struct Settings {
     }
 }
 
-struct StoredSettings {
-    var settings = Settings()
+package struct StoredSettings: Sendable {
+    package var settings = Settings()
     let usage: AppListing
     /// The titles of the policies and rules that only some groups have, after an interruption.
     var partial: Set<String> = []
     /// Why a rule seems to protect nothing, by its title.
     var warnings: [String: String] = [:]
+}
 
-    init(of cluster: KnownCluster) async throws(AdminFailure) {
+extension StoredSettings {
+    package init(of cluster: KnownCluster) async throws(AdminFailure) {
         let unexpected = AdminFailure.unavailable(
             "a node sent an unexpected reply: is it holdfastd?"
         )
@@ -53,7 +58,7 @@ struct StoredSettings {
                 since: 4
             )
         else { throw unexpected }
-        self.usage = usage
+        self.init(usage: usage)
         settings.apps = usage.apps.map(AppSetting.init)
         settings.users = try await Users(of: cluster).list().map(UserSetting.init)
         for fields in policies.map(ReplyFields.init) {

@@ -1,38 +1,36 @@
 // Reads the file of `holdfast apply`. Its keys are the options of the commands that it replaces.
 
 import ArgumentParser
-import ClusterConfig
+package import ClusterConfig
 import Commands
 import HoldfastClient
-import NodeBasics
+import Keyspace
 import StateMachine
 
-struct SettingsFile {
+package struct SettingsFile: Sendable {
     let path: String
     private(set) var settings = Settings()
     /// By the titles of the settings.
     private var lines: [String: Int] = [:]
 
-    /// Ends the process if the file is invalid.
-    static func load(_ path: String) -> SettingsFile {
-        do { return try SettingsFile(path) } catch { fail(.configuration("\(error)")) }
-    }
-
-    init(_ path: String) throws(ConfigurationError) {
+    package init(_ path: String) throws(ConfigurationError) {
         self.path = path
         var root = try YAMLMapping(path: path)
-        for (name, line, values) in try root.named("policies") {
-            try add(policy(name, values), to: \.policies, line)
+        let (policies, apps) = try (root.named("policies"), root.named("apps"))
+        let (users, rules) = try (root.named("users"), root.list("session-keys"))
+        // First, because the entries take time.
+        for (key, count, limit) in [
+            ("policies", policies.count { $0.name != "default" }, Limits.policies),
+            ("apps", apps.count { $0.name != "default" }, ApplicationID.count - 1),
+            ("users", users.count, Limits.users),
+            ("session-keys", rules.count, SessionKeyRule.countMax),
+        ] where count > limit {
+            throw root.error(key, "has \(count) entries, but a cluster has at most \(limit)")
         }
-        for (name, line, values) in try root.named("apps") {
-            try add(app(name, values), to: \.apps, line)
-        }
-        for (name, line, values) in try root.named("users") {
-            try add(user(name, values), to: \.users, line)
-        }
-        for values in try root.list("session-keys") {
-            try add(rule(values), to: \.rules, values.line)
-        }
+        for (name, line, values) in policies { try add(policy(name, values), to: \.policies, line) }
+        for (name, line, values) in apps { try add(app(name, values), to: \.apps, line) }
+        for (name, line, values) in users { try add(user(name, values), to: \.users, line) }
+        for values in rules { try add(rule(values), to: \.rules, values.line) }
         try root.finish()
     }
 
@@ -64,10 +62,11 @@ struct SettingsFile {
                 arguments.append("--\(key)")
             } else {
                 guard let text = try values.text(key) else { continue }
-                arguments.append("--\(key)=\(text.lowercased())")
+                let isTime = Seconds(argument: text) != nil
+                arguments.append("--\(key)=\(isTime ? text : text.lowercased())")
             }
             do {
-                setting.policy = try PolicyOptions.parse(arguments).policy(named: name)
+                setting = try PolicyOptions.parse(arguments).setting(named: name)
             } catch {
                 throw values.error(
                     key,
@@ -100,7 +99,7 @@ struct SettingsFile {
         var user = try UserSetting(
             name: name,
             role: values.requiredText("role").lowercased(),
-            app: values.text("app") ?? "default",
+            app: values.text("app"),
             isEnabled: values.flag("enabled") ?? true
         )
         let name = try values.text("password-file")
@@ -123,10 +122,10 @@ struct SettingsFile {
                 "names \(file), which cannot be read: \(error.reason)"
             )
         }
-        guard user.password?.utf8.count ?? 0 >= PasswordOptions.bytesMin else {
+        guard user.password?.utf8.count ?? 0 >= UserSetting.passwordBytesMin else {
             throw values.error(
                 "password-file",
-                "has a password shorter than \(PasswordOptions.bytesMin) bytes"
+                "has a password shorter than \(UserSetting.passwordBytesMin) bytes"
             )
         }
         return user
@@ -138,10 +137,11 @@ struct SettingsFile {
         let preset: SessionKeyPreset? = try values.argument("preset", "one of \(presets)")
         let remember: Seconds? = try values.argument("remember", "seconds, or such as 2h")
         let rule = try RuleSetting(
-            prefix: values.text("prefix") ?? preset?.prefix ?? "",
+            prefix: values.text("prefix"),
+            preset: preset,
             database: values.number("database", in: 0...15) ?? 0,
-            rememberSeconds: remember?.count ?? 300,
-            exceptSuffix: values.text("except-suffix") ?? preset?.lockSuffix ?? ""
+            remember: remember,
+            exceptSuffix: values.text("except-suffix")
         )
         try values.finish()
         guard !rule.prefix.isEmpty else { throw values.error("prefix", "or 'preset' is needed") }

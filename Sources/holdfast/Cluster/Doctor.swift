@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Bytes
+import HoldfastAdmin
 import HoldfastClient
 import Sealing
 
@@ -20,11 +21,26 @@ struct Doctor: AsyncParsableCommand {
     @Option(help: "A check whose findings you accept. Can be repeated.")
     var waive: [Finding.Check] = []
 
+    @Option(help: "The prefix of keys that are no sessions, and need no rule. Can be repeated.")
+    var otherKeys: [String] = []
+
+    func validate() throws {
+        guard !otherKeys.contains("") else { throw ValidationError("--other-keys is empty") }
+    }
+
     func run() async throws {
         let notice = startWaitingNotice()
-        let facts = await ClusterFacts(of: options.cluster.connect())
+        let cluster = await options.cluster.connect()
+        let findings = await poll(every: .milliseconds(500)) {
+            Checkup(await ClusterFacts(of: cluster, otherKeys: otherKeys), options: connection)
+                .findings
+        } until: { findings in
+            // The nodes report a new backup, and the keys of a new rule, a moment later.
+            !findings.contains {
+                [.backup, .rules].contains($0.check) && !waive.contains($0.check)
+            }
+        }
         notice.cancel()
-        let findings = Checkup(facts, options: connection).findings
         let open = findings.filter { !waive.contains($0.check) }
         if options.json {
             let list = findings.map { finding -> JSON in

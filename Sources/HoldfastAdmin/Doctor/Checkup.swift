@@ -1,49 +1,34 @@
 // The checks of `holdfast doctor`: decides from `ClusterFacts` which promises are weaker than they
-// could be.
+// could be. What it cannot explain is a finding too.
 
-import ArgumentParser
 import ClusterConfig
 import ClusterStatus
 import Sealing
 
-struct Finding {
-    /// Scripts waive these names, so they stay.
-    enum Check: String, CaseIterable, ExpressibleByArgument {
-        case nodes, clocks, failures, zones, tls, encryption, users, certificates, memory, backup
-        case logouts, sessions, rules, settings, upgrade, `import`, keys, unchecked
-    }
-
-    let check: Check
-    /// What is wrong, and what can happen.
-    let problem: String
-    let remedy: String
-    let command: String
-}
-
-struct Checkup {
+package struct Checkup {
     // As in the alerts of docs/monitoring.
     private static let backupSecondsMax: Int64 = 3 * 3_600
     private static let listSecondsMax: Int64 = 600
     private static let certificateSecondsMin: Int64 = 21 * 86_400
 
     private static let reload = "systemctl reload holdfast"
-    private static let restart = "systemctl restart holdfast"
     /// The beginnings of the settings that machines may well choose differently.
     private static let localSettings = [
         "nodes[", "reactors", "log-level", "disk.", "at-rest.keys-", "transport.certificate",
         "transport.private-key", "transport.names",
     ]
 
-    private(set) var findings: [Finding] = []
+    package private(set) var findings: [Finding] = []
     private let facts: ClusterFacts
     private let options: String
+    private let verdict: ClusterVerdict
 
     private var status: ClusterStatus { facts.status }
     private var answering: [NodeReport] { status.nodes.filter { $0.isMember && $0.problem == nil } }
 
     /// `options` ends each suggested command of this tool.
-    init(_ facts: ClusterFacts, options: String) {
-        (self.facts, self.options) = (facts, options)
+    package init(_ facts: ClusterFacts, options: String) {
+        (self.facts, self.options, verdict) = (facts, options, ClusterVerdict(facts.status))
         guard status.silence == nil else {
             add(
                 .unchecked,
@@ -58,7 +43,9 @@ struct Checkup {
         checkSecurity()
         checkMemory()
         checkBackups()
+        checkKeys()
         checkRules()
+        checkSetup()
         checkSettings()
         checkUnfinishedWork()
         for gap in facts.gaps {
@@ -72,13 +59,24 @@ struct Checkup {
     }
 
     private mutating func checkHealth() {
-        let verdict = ClusterVerdict(status)
-        let faults = verdict.reasons.filter { !status.warnings.contains($0) }
-        for fault in faults {
-            let (remedy, command) = remedy(
-                for: status.nodes.first { fault.hasPrefix("\($0.name): ") }
-            )
-            add(.nodes, "\(fault). \(verdict.text)", remedy, command)
+        for reason in verdict.reasons {
+            let problem = "\(reason.text). \(verdict.text)"
+            switch reason.cause {
+            case .node(let id):
+                for node in status.nodes where node.id == id { add(problem, of: node) }
+            case .members:
+                let remedy = "See the members, and repeat their last change"
+                add(.nodes, problem, remedy, tool("members list"))
+            case .clocks:
+                add(
+                    .clocks,
+                    "\(reason.text). If most clocks are wrong, sessions can end early",
+                    "Synchronize the clock of each machine",
+                    "timedatectl set-ntp true"
+                )
+            // These have checks of their own.
+            case .memory, .upgrade: break
+            }
         }
         // With `replicas`, group 0 has learners permanently.
         let groups = (status.isPlaced ? 1 : 0)..<status.groupCount
@@ -92,42 +90,33 @@ struct Checkup {
                 tool("members list")
             )
         }
-        for warning in status.clockWarnings {
-            add(
-                .clocks,
-                "\(warning). If most clocks are wrong, sessions can end early",
-                "Synchronize the clock of each machine",
-                "timedatectl set-ntp true"
-            )
-        }
     }
 
-    private func remedy(for node: NodeReport?) -> (String, command: String) {
-        guard let node else {
-            return ("See the members, and repeat their last change", tool("members list"))
-        }
-        if node.problem != nil {
-            return ("Check its machine and network, and start it there", "systemctl start holdfast")
-        }
-        if node.isMemoryFull {
-            return (
-                "Raise 'limits.max-memory' (docs/operations/full-memory.md), and run", Self.reload
-            )
-        }
-        if [.low, .full].contains(node.disk) {
-            return ("Free some space (docs/operations/full-disk.md), and check", tool("status"))
-        }
-        if !node.storageFaults.isEmpty {
-            return ("Follow docs/operations/storage-faults.md, and check", tool("status"))
-        }
-        return ("Remove the cause (docs/operations/sick.md), and run there", Self.restart)
+    private mutating func add(_ problem: String, of node: NodeReport) {
+        let (remedy, command) =
+            if node.problem != nil {
+                (
+                    "Check its machine and network. End it if it hangs, and start it there",
+                    "systemctl start holdfast"
+                )
+            } else if node.isMemoryFull {
+                ("Raise 'limits.max-memory' (docs/operations/full-memory.md), and run", Self.reload)
+            } else if [.low, .full].contains(node.disk) {
+                ("Free some space (docs/operations/full-disk.md), and check", tool("status"))
+            } else if !node.storageFaults.isEmpty {
+                ("Follow docs/operations/storage-faults.md, and check", tool("status"))
+            } else {
+                ("Remove the cause (docs/operations/sick.md), and check", tool("status"))
+            }
+        add(.nodes, problem, remedy, command)
+    }
+
+    private var fewestVoters: Int {
+        (0..<status.groupCount).compactMap { status.view(of: $0)?.voterSets.last?.count }.min() ?? 3
     }
 
     private mutating func checkRedundancy() {
-        let voters = (0..<status.groupCount).compactMap {
-            status.view(of: $0)?.voterSets.last?.count
-        }
-        guard voters.min() ?? 3 >= 3 else {
+        guard fewestVoters >= 3 else {
             return add(
                 .failures,
                 "Fewer than three nodes have each session, so one failure stops the cluster",
@@ -137,11 +126,11 @@ struct Checkup {
         }
         let configuration = answering.lazy.compactMap { [facts] in facts.configurations[$0.name] }
             .first
-        let isPlaced = status.isPlaced || configuration?.text("replicas") ?? "-" != "-"
+        let isPlaced = status.isPlaced || configuration?["replicas"] ?? "-" != "-"
         var (byHost, byZone) = (facts.nodes, facts.nodes)
         for (index, node) in facts.nodes.enumerated() {
             byHost[index].zone = "host \(node.host)"
-            let zone = node.zone ?? configuration?.text("nodes[\(node.name)].zone") ?? "-"
+            let zone = node.zone ?? configuration?["nodes[\(node.name)].zone"] ?? "-"
             byZone[index].zone = zone == "-" ? nil : "zone \(zone)"
         }
         for place in [byHost, byZone].flatMap({ status.groupsThatDependOnAZone($0).keys }).sorted()
@@ -151,8 +140,9 @@ struct Checkup {
                 "A majority depends on \(place), so its failure stops the cluster or a part of it",
                 isPlaced
                     ? "Run nodes in three zones, and spread the groups"
-                    : "Move a node elsewhere (docs/operations/replace.md)",
-                isPlaced ? tool("rebalance") : "holdfast members replace --node OLD --by NEW"
+                    : "Move a node elsewhere (docs/operations/replace.md). Stop it only if this "
+                        + "passes",
+                tool(isPlaced ? "rebalance" : "can-stop NODE")
             )
         }
     }
@@ -161,24 +151,22 @@ struct Checkup {
         let plain = names { node in
             guard let settings = facts.configurations[node.name] else { return false }
             // Unset, `clients` allows plain connections only on loopback.
-            return settings.text("transport.peers") != "tls"
-                || !["tls", "-"].contains(settings.text("transport.clients"))
+            return settings["transport.peers"] != "tls"
+                || !["tls", "-"].contains(settings["transport.clients"])
         }
         if let plain {
             add(
                 .tls,
                 "\(plain): connections need no TLS, so others on the network can read session ids",
-                "Go to 'transport: {peers: tls, clients: tls}' as docs/operations/certificates.md "
-                    + "says, with restarts of one node at a time",
-                Self.restart
+                restartAfter: "Go to 'transport: {peers: tls, clients: tls}' as "
+                    + "docs/operations/certificates.md says"
             )
         }
         if let clear = names({ $0.sealingKey == "off" }) {
             add(
                 .encryption,
                 "\(clear): the data is not encrypted, so disks and backups reveal the sessions",
-                "Set 'at-rest' as docs/operations/keys.md says, and restart one node at a time",
-                Self.restart
+                restartAfter: "Set 'at-rest' as docs/operations/keys.md says"
             )
         }
         if facts.stored?.settings.users.isEmpty == true {
@@ -224,6 +212,18 @@ struct Checkup {
                 tool("apps set NAME --max-memory SIZE")
             )
         }
+        let limit = answering.map(\.memoryBytesMax).filter { $0 > 0 }.min() ?? .max
+        let shares = facts.stored?.settings.apps.reduce(0) { $0 &+ $1.memoryBytesMax } ?? 0
+        if shares >= limit {
+            add(
+                .memory,
+                "The limits of the applications add up to \(ByteSize(bytes: shares)), but a node "
+                    + "holds \(ByteSize(bytes: limit)): it can fill up first, and then all logins "
+                    + "fail",
+                "Raise 'limits.max-memory', or lower their limits",
+                tool("apps set NAME --max-memory SIZE")
+            )
+        }
     }
 
     private mutating func checkBackups() {
@@ -251,23 +251,43 @@ struct Checkup {
         }
     }
 
-    private mutating func checkRules() {
-        for keys in facts.withoutRule.sorted(by: {
-            ($0.database, $0.prefix) < ($1.database, $1.prefix)
-        }).prefix(20) {
-            let preset = SessionKeyPreset(argument: keys.preset)
-            let choice =
-                preset?.prefix == keys.prefix ? "--preset \(keys.preset)" : keys.prefix.shellWord
+    private mutating func checkKeys() {
+        let largest = facts.uncovered.sorted { ($1.count, $0.prefix) < ($0.count, $1.prefix) }
+        for keys in largest.prefix(20) {
+            let (start, prefix) = ("Database \(keys.database) has", keys.prefix.shellWord)
+            let risk = "a slow request or a restore can undo a logout"
+            guard !keys.prefix.isEmpty else {
+                add(
+                    .sessions,
+                    "\(start) \(keys.count) keys without a prefix, which no rule can cover: if "
+                        + "they are sessions, \(risk)",
+                    "Give them a prefix and a rule (docs/guides/session-keys.md), or accept that",
+                    tool("doctor --waive sessions")
+                )
+                continue
+            }
+            var choice = prefix
+            let (problem, remedy): (String, String)
+            if let preset = keys.preset {
+                if preset.prefix == keys.prefix { choice = "--preset \(preset.names[0])" }
+                problem = "keys like the sessions of \(preset.names[0]), and no rule: \(risk)"
+                remedy = preset.note.map { "First \($0). " } ?? ""
+            } else {
+                problem =
+                    "\(keys.count) keys that begin with \(prefix), and no rule: if they are "
+                    + "sessions, \(risk)"
+                remedy = "If they are none, say so with --other-keys \(prefix). "
+            }
             add(
                 .sessions,
-                "Database \(keys.database) has keys like the sessions of "
-                    + "\(keys.preset), and no rule: "
-                    + "a slow request or a restore can undo a logout",
-                (preset?.note.map { "First \($0). " } ?? "")
-                    + "If only sessions have that prefix, add the rule",
+                "\(start) \(problem)",
+                remedy + "If only sessions have that prefix, add the rule",
                 tool("session-keys add \(choice) --database \(keys.database)")
             )
         }
+    }
+
+    private mutating func checkRules() {
         guard let stored = facts.stored else { return }
         for rule in stored.settings.rules {
             guard let warning = stored.warnings[rule.title] else { continue }
@@ -277,6 +297,19 @@ struct Checkup {
                 "Log in and out once, and see both counted; if not, see "
                     + "docs/guides/session-keys.md",
                 tool("session-keys list")
+            )
+        }
+        for rule in stored.settings.rules where rule.forgetsSoon {
+            add(
+                .rules,
+                "The \(rule.title) forgets a logout after \(rule.rememberSeconds) s, so a slow "
+                    + "request can undo it",
+                "Let it outlast your slowest request",
+                tool(
+                    "session-keys add \(rule.prefix.shellWord) --database \(rule.database)"
+                        + (rule.exceptSuffix.isEmpty
+                            ? "" : " --except-suffix \(rule.exceptSuffix.shellWord)")
+                )
             )
         }
         for title in stored.partial.sorted() {
@@ -289,18 +322,44 @@ struct Checkup {
         }
     }
 
+    private mutating func checkSetup() {
+        let judged = Set(findings.map(\.check))
+        let byMessage = Dictionary(grouping: facts.warnings, by: \.message)
+        for (message, warnings) in byMessage.sorted(by: { $0.key < $1.key }) {
+            var details = warnings[0].details
+            let check = details.removeValue(forKey: "check").flatMap(Finding.Check.init) ?? .setup
+            // The checks above say the same, with the next step.
+            guard !judged.contains(check) else { continue }
+            let values = details.map { "\($0): \($1)" }.sorted().joined(separator: ", ")
+            add(
+                check,
+                warnings.map(\.node).joined(separator: ", ") + ": \(message)"
+                    + (values.isEmpty ? "" : " (\(values))"),
+                restartAfter: "Mend that, and repeat this check. It may need a reload, or a restart"
+            )
+        }
+        for setting in RiskySetting.all {
+            let nodes = names { [facts] node in
+                let all = facts.configurations[node.name] ?? [:]
+                return all[setting.key].map { setting.isRisky($0, all) } == true
+            }
+            if let nodes {
+                add(setting.check, "\(nodes): \(setting.risk)", restartAfter: setting.remedy)
+            }
+        }
+    }
+
     private mutating func checkSettings() {
         let all = facts.configurations.sorted { $0.key < $1.key }
-        let remedy = "Give all nodes the same file. If a reload is not enough, restart each in turn"
-        for key in all.first?.value.names ?? []
+        let remedy = "Give all nodes the same file. A reload may not be enough"
+        for key in all.first?.value.keys.sorted() ?? []
         where !Self.localSettings.contains(where: key.hasPrefix) {
-            guard Set(all.compactMap { $1.text(key) }).count > 1 else { continue }
-            let values = all.map { "\($0): \($1.text(key) ?? "-")" }.joined(separator: ", ")
+            guard Set(all.compactMap { $1[key] }).count > 1 else { continue }
+            let values = all.map { "\($0): \($1[key] ?? "-")" }.joined(separator: ", ")
             add(
                 .settings,
                 "The nodes differ in '\(key)' (\(values)), so a failover changes the behavior",
-                remedy,
-                Self.restart
+                restartAfter: remedy
             )
         }
         if let refused = names({ $0.reload?.isSuccessful == false }) {
@@ -315,8 +374,7 @@ struct Checkup {
             add(
                 .settings,
                 "\(pending): the file has changes that only the next start brings into force",
-                remedy,
-                Self.restart
+                restartAfter: "Give all nodes the same file"
             )
         }
     }
@@ -327,8 +385,7 @@ struct Checkup {
             add(
                 .upgrade,
                 "The nodes run different releases (\(releases)), so new features are refused",
-                "Install the newest on each, and restart one at a time",
-                Self.restart
+                restartAfter: "Install the newest on each"
             )
         } else if status.unfinishedUpgrade != nil {
             add(
@@ -369,6 +426,29 @@ struct Checkup {
         _ command: String
     ) {
         findings.append(Finding(check: check, problem: problem, remedy: remedy, command: command))
+    }
+
+    /// Adds a finding whose remedy needs restarts. None of them may take the majority.
+    private mutating func add(
+        _ check: Finding.Check,
+        _ problem: String,
+        restartAfter remedy: String
+    ) {
+        let restart = "systemctl restart holdfast"
+        guard fewestVoters >= 3 else {
+            let cost = "With fewer than three nodes, a restart interrupts the service"
+            return add(check, problem, "\(remedy). \(cost)", restart)
+        }
+        let order =
+            verdict.spareNodes > 0
+            ? "Restart one node at a time, each on its machine and with its name"
+            : "A restart now would take the majority, so first mend the nodes"
+        add(
+            check,
+            problem,
+            "\(remedy). \(order)",
+            "holdfastd --check && \(tool("can-stop NODE")) && \(restart)"
+        )
     }
 
     private func tool(_ words: String) -> String { "holdfast \(words)\(options)" }

@@ -10,21 +10,29 @@ import Keyspace
 import Secrets
 import StateMachine
 
-struct SettingsPlan {
-    struct Step {
-        let title: String
-        var isNew = false
-        let details: [String]
-        /// Of HOLDFAST.
+package struct SettingsPlan {
+    package struct Step: Sendable {
+        package let title: String
+        package var isNew = false
+        package let details: [String]
+        /// Of HOLDFAST. `anyVerifier` stands for the slow hash of `password`.
         let subcommand: [String]
+        var password: String?
 
-        var text: String {
+        package var text: String {
             "\(isNew ? "add" : "change") \(title)"
                 + (details.isEmpty ? "" : ": " + details.joined(separator: ", "))
         }
     }
 
-    private(set) var steps: [Step] = []
+    /// How the file's password compares with those of a user that exists.
+    enum Password { case valid, replaced, other }
+
+    static let anyVerifier = PasswordVerifier.generate().verifier.text
+
+    package private(set) var steps: [Step] = []
+    /// Each begins with the title of its setting.
+    package internal(set) var warnings: [String] = []
 
     private let file: SettingsFile
     private let stored: StoredSettings
@@ -36,20 +44,20 @@ struct SettingsPlan {
     private var machine = StateMachine(seed: HashSeed(low: 0, high: 0), level: .latest)
 
     /// The titles of what the cluster has, and the file lacks.
-    var unlisted: [String] {
+    package var unlisted: [String] {
         Set(stored.settings.titles).subtracting(file.settings.titles + steps.map(\.title)).sorted()
     }
 
-    /// `verifiers` has those of the passwords that are new, by user. `caller` logs the tool in.
+    /// `passwords` is by user; a missing one counts as valid. `caller` logs the tool in.
     init(
         _ file: SettingsFile,
         _ stored: StoredSettings,
         level: Int,
-        verifiers: [String: String],
-        caller: String?
+        passwords: [String: Password] = [:],
+        caller: String? = nil
     ) throws(ConfigurationError) {
         (self.file, self.stored, self.level) = (file, stored, level)
-        let (old, any) = (stored.settings, PasswordVerifier.generate().verifier.text)
+        let (old, any) = (stored.settings, Self.anyVerifier)
         var present = old.apps.dropFirst().map { $0.subcommand(replacing: nil) }
         present += old.users.map { $0.subcommand(verifier: any) } + old.rules.map(\.subcommand)
         for subcommand in present { _ = refusal(of: subcommand) }
@@ -63,7 +71,7 @@ struct SettingsPlan {
             user.name == caller ? 2 : user.role == "operator" ? 0 : 1
         }
         for user in file.settings.users.sorted(by: { rank($0) < rank($1) }) {
-            try plan(user, verifiers[user.name])
+            try plan(user, passwords[user.name] ?? .valid)
         }
     }
 
@@ -177,31 +185,48 @@ struct SettingsPlan {
         }
     }
 
-    private mutating func plan(_ user: UserSetting, _ verifier: String?) throws(ConfigurationError)
+    private mutating func plan(_ user: UserSetting, _ password: Password) throws(ConfigurationError)
     {
-        var (old, verifier) = (stored.settings.users[user], verifier)
-        if old == nil {
-            guard let first = verifier.take() else {
+        let present = stored.settings.users[user]
+        try review(user, replacing: present)
+        var old = present ?? user
+        if present == nil {
+            guard user.password != nil else {
                 throw file.error(user.title, "a new user needs 'password-file'")
             }
-            var added = user
-            added.isEnabled = true
-            try plan(added, among: [], user.subcommand(verifier: first))
-            old = added
-        } else if old?.app != user.app {
+            old.isEnabled = true
+            let words = user.subcommand(verifier: Self.anyVerifier)
+            try add(old, replacing: nil, words, password: user.password)
+        } else if old.app != user.app {
             // As `planApplications` has left it.
-            old?.app = user.app
-            if user.app != "default" { old?.role = user.role }
+            old.app = user.app
+            if user.app != "default" { old.role = user.role }
         }
         let words = [
             "USERS", "CHANGE", user.name, "ROLE", user.role, "STATE", user.isEnabled ? "ON" : "OFF",
         ]
-        try plan(
-            user,
-            among: [old ?? user],
-            words + (verifier.map { ["VERIFIER", $0] } ?? []),
-            also: verifier == nil ? [] : ["a new password"]
-        )
+        switch password {
+        case .valid: try add(user, replacing: old, words)
+        case .replaced:
+            throw file.error(
+                user.title,
+                "its 'password-file' has a password that was replaced, and may have leaked. Put "
+                    + "the present one there. To bring the earlier one back, use 'holdfast users "
+                    + "password --new-password-file'"
+            )
+        case .other:
+            warnings.append(
+                "\(user.title): the file's password replaces the present one, whose clients are "
+                    + "then locked out"
+            )
+            try add(
+                user,
+                replacing: old,
+                words + ["VERIFIER", Self.anyVerifier],
+                also: ["a new password"],
+                password: user.password
+            )
+        }
     }
 
     private mutating func plan<Item: Setting>(
@@ -210,11 +235,45 @@ struct SettingsPlan {
         _ subcommand: [String],
         also more: [String] = []
     ) throws(ConfigurationError) {
-        let old = all[new]
-        var details = (old.map(new.changes) ?? new.lines) + more
+        try review(new, replacing: all[new])
+        try add(new, replacing: all[new], subcommand, also: more)
+    }
+
+    private mutating func review<Item: Setting>(_ new: Item, replacing old: Item?)
+        throws(ConfigurationError)
+    {
+        // The file's applications count, because they exist when a client uses the rule.
+        let others = Settings(
+            apps: file.settings.apps + stored.settings.apps,
+            rules: stored.settings.rules
+        )
+        do {
+            warnings += try new.review(replacing: old, in: others).map { "\(new.title): \($0)" }
+        } catch {
+            throw file.error(new.title, error.description)
+        }
+    }
+
+    /// Adds a step, unless nothing changes.
+    private mutating func add<Item: Setting>(
+        _ new: Item,
+        replacing old: Item?,
+        _ subcommand: [String],
+        also more: [String] = [],
+        password: String? = nil
+    ) throws(ConfigurationError) {
+        var details = new.changes(from: old) + more
         if stored.partial.contains(new.title) { details.append("only some groups had it") }
         guard old == nil || !details.isEmpty else { return }
-        try add(Step(title: new.title, isNew: old == nil, details: details, subcommand: subcommand))
+        try add(
+            Step(
+                title: new.title,
+                isNew: old == nil,
+                details: details,
+                subcommand: subcommand,
+                password: password
+            )
+        )
     }
 
     private mutating func add(_ step: Step) throws(ConfigurationError) {
@@ -235,13 +294,5 @@ struct SettingsPlan {
         default: return nil
         }
         return machine.apply(command).reply.asError
-    }
-}
-
-extension Array where Element: Setting {
-    /// The setting of the same name.
-    fileprivate subscript(other: Element) -> Element? {
-        let title = other.title
-        return first { $0.title == title }
     }
 }

@@ -3,7 +3,7 @@
 public import ArgumentParser
 public import HoldfastClient
 
-struct PolicyOptions: ParsableArguments {
+package struct PolicyOptions: ParsableArguments {
     @Option(help: "\(Policy.Preset.allCases.map(\.rawValue).joined(separator: ", ")), mobile.")
     var preset: PresetArgument?
 
@@ -64,7 +64,9 @@ struct PolicyOptions: ParsableArguments {
     @Flag(help: "Report sessions that move, or are used from two places in turn. Ends none.")
     var places = false
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         guard maxEvict == nil || maxReject == nil else {
             throw ValidationError("--max-evict and --max-reject cannot be combined")
         }
@@ -73,7 +75,7 @@ struct PolicyOptions: ParsableArguments {
         }
     }
 
-    func policy(named name: String) -> Policy {
+    package func setting(named name: String) -> PolicySetting {
         var policy = preset?.policy(name) ?? Policy(name: name)
         // As for a session, 0 means no idle timeout.
         if let idle { policy.idle = idle.count == 0 ? nil : idle.duration }
@@ -91,7 +93,15 @@ struct PolicyOptions: ParsableArguments {
         policy.mismatch = mismatch ?? .refuse
         policy.tracksPlaces = places
         policy.touchEvery = touch?.duration
-        return policy
+        let times = [
+            "idle": idle, "ttl": ttl, "touch": touch, "rotate": rotate, "refresh": refresh,
+            "grace": grace, "remember": remember, "proof": proof,
+        ]
+        return PolicySetting(
+            policy: policy,
+            preset: preset?.policy(name),
+            ambiguousKeys: Set(times.filter { $1?.isAmbiguous == true }.keys)
+        )
     }
 }
 

@@ -1,0 +1,94 @@
+// Asks the nodes for all that `holdfast doctor` judges. It only reads.
+
+import ClusterConfig
+package import ClusterStatus
+import HoldfastWire
+import Sealing
+
+package struct ClusterFacts {
+    /// A warning of a node about its set-up (`SetupCheck` in the server).
+    struct Warning {
+        let node: String
+        let message: String
+        var details: [String: String] = [:]
+    }
+
+    var now = CreationTime.now.unixSeconds
+    let status: ClusterStatus
+    let nodes: [NodeConfiguration]
+    /// The configuration in force at each node that answers, by its name.
+    var configurations: [String: [String: String]] = [:]
+    var warnings: [Warning] = []
+    var stored: StoredSettings?
+    var uncovered: [KeySample.Uncovered] = []
+    /// What could not be read, and why.
+    var gaps: [String] = []
+}
+
+extension ClusterFacts {
+    /// `otherKeys` are the prefixes of keys that are known to be no sessions.
+    package init(of known: KnownCluster, otherKeys: [String]) async {
+        var cluster = await known.withAllMembers()
+        let status = await poll({ await ClusterStatus.fetch(cluster) }, until: \.hasAllLeaders)
+        self.init(status: status, nodes: cluster.nodes)
+        let serving = status.nodes.filter { $0.problem == nil && $0.isMember }.map(\.id)
+        cluster.nodes.removeAll { !serving.contains($0.number) }
+        for node in cluster.nodes {
+            let connection = cluster.connect(to: node)
+            defer { connection.close() }
+            do {
+                add(ReplyFields(try await connection.ask("HOLDFAST", "REPORT")), of: node.name)
+            } catch {
+                gaps.append("the settings of \(node.name) (\(error))")
+            }
+        }
+        do {
+            guard status.hasAllLeaders else { throw ProbeError("a group has no leader") }
+            let stored = try await StoredSettings(of: cluster)
+            self.stored = stored
+            for app in stored.usage.apps {
+                for database in app.databases
+                where stored.usage.databasesWithKeys.contains(database) {
+                    let rules = stored.settings.rules.filter { $0.database == database }
+                    var sample = KeySample(
+                        of: database,
+                        rules: rules.map(\.prefix),
+                        otherKeys: otherKeys
+                    )
+                    // Of database 0, each node shows only the groups that it leads.
+                    let connections = cluster.nodes.prefix(database == 0 ? .max : 1).map(
+                        cluster.connect
+                    )
+                    defer { for connection in connections { connection.close() } }
+                    for connection in connections {
+                        try await sample.scan(connection, as: app.name)
+                    }
+                    uncovered += try await sample.uncovered()
+                }
+            }
+        } catch {
+            gaps.append("the \(stored == nil ? "users, rules and keys" : "keys") (\(error))")
+        }
+    }
+
+    mutating func add(_ report: ReplyFields, of node: String) {
+        func texts(_ value: RESPValue?) -> [String: String] {
+            let fields = ReplyFields(value ?? .null)
+            return Dictionary(fields.names.map { ($0, fields.text($0) ?? "-") }) { first, _ in first
+            }
+        }
+        configurations[node] = texts(report["settings"])
+        guard case .array(let items)? = report["setup"] else {
+            return gaps.append("the set-up of \(node) (it runs an older release)")
+        }
+        warnings += items.map(ReplyFields.init).map {
+            Warning(node: node, message: $0.text("message") ?? "?", details: texts($0["details"]))
+        }
+    }
+}
+
+extension KnownCluster {
+    fileprivate func connect(to node: NodeConfiguration) -> ProbeConnection {
+        ProbeConnection(to: node, using: encryption, timeout: .seconds(5))
+    }
+}

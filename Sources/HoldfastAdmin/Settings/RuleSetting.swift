@@ -1,0 +1,86 @@
+// A rule for session keys as a setting.
+
+package import Bytes
+package import ClusterStatus
+import HoldfastWire
+
+package struct RuleSetting: Setting {
+    package var prefix: String
+    var database: Int
+    var rememberSeconds: Int
+    var exceptSuffix: String
+    var marks: UInt64 = 0
+    private var preset: SessionKeyPreset?
+    /// See `Seconds.isAmbiguous`.
+    private var isAmbiguous = false
+
+    /// The other options replace those of the preset.
+    package init(
+        prefix: String?,
+        preset: SessionKeyPreset?,
+        database: Int,
+        remember: Seconds? = nil,
+        exceptSuffix: String? = nil
+    ) {
+        (self.prefix, self.database) = (prefix ?? preset?.prefix ?? "", database)
+        (rememberSeconds, isAmbiguous) = (remember?.count ?? 300, remember?.isAmbiguous == true)
+        self.exceptSuffix = exceptSuffix ?? preset?.lockSuffix ?? ""
+        self.preset = preset ?? SessionKeyPreset.recognize(ArraySlice(self.prefix.utf8))?.preset
+    }
+
+    package init(_ listed: ReplyFields) {
+        prefix = String(decoding: listed.bytes("prefix"), as: UTF8.self)
+        database = Int(clamping: listed.number("database") ?? 0)
+        rememberSeconds = Int(clamping: listed.number("remember") ?? 0)
+        exceptSuffix = String(decoding: listed.bytes("except-suffix"), as: UTF8.self)
+        marks = listed.number("marks") ?? 0
+    }
+
+    package var title: String { "rule '\(prefix)' of database \(database)" }
+
+    package var properties: KeyValuePairs<String, JSON> {
+        [
+            "prefix": .text(prefix), "database": .number(database),
+            "remember": .number(rememberSeconds),
+            "except-suffix": exceptSuffix.isEmpty ? .null : .text(exceptSuffix),
+        ]
+    }
+
+    /// Web servers usually allow a request 30 seconds or more.
+    var forgetsSoon: Bool { rememberSeconds < 30 }
+
+    package var subcommand: [String] {
+        [
+            "SESSION-KEYS", "ADD", prefix, "DB", "\(database)", "REMEMBER", "\(rememberSeconds)",
+            "EXCEPT", exceptSuffix,
+        ]
+    }
+
+    package func review(replacing old: Self?, in stored: Settings) throws(AdminFailure) -> [String]
+    {
+        var warnings = try reviewMinutes(of: isAmbiguous ? ["remember"] : []) { old?.seconds($0) }
+        if forgetsSoon {
+            warnings.append("a request that takes over \(rememberSeconds) s can undo a logout")
+        }
+        if let suffix = old?.exceptSuffix, !suffix.isEmpty, suffix != exceptSuffix {
+            warnings.append("keys that end in '\(suffix)' now count as sessions too")
+        }
+        guard old == nil else { return warnings }
+        if database == 0, stored.apps.contains(where: { !$0.databases.isEmpty }) {
+            warnings.append(
+                "this rule is for the application 'default'. For another, name its real database "
+                    + "from 'holdfast apps list', even if its clients select 0"
+            )
+        }
+        return warnings + [preset?.note].compactMap(\.self)
+    }
+}
+
+extension ReplyFields {
+    /// Whether all groups have the listed rule.
+    package var isComplete: Bool { number("groups") == number("of") }
+
+    package func bytes(_ name: String) -> [UInt8] {
+        if case .bulk(let bytes) = self[name] { Array(bytes) } else { [] }
+    }
+}

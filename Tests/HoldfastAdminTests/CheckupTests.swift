@@ -1,0 +1,219 @@
+// Tests each rule of `holdfast doctor`, on the facts of three nodes that have nothing else to find.
+
+import ArgumentParser
+import ClusterConfig
+import ClusterStatus
+import HoldfastWire
+import Testing
+
+@testable import HoldfastAdmin
+
+@Suite("The findings of the doctor")
+struct CheckupTests {
+    private static let now: Int64 = 1_800_000_000
+
+    private func configuration(_ lines: String = "") throws -> ClusterConfiguration {
+        let nodes = (1...3).map {
+            "{name: n\($0), id: \($0), host: h\($0), cluster-port: 1, standalone-port: 2, "
+                + "peer-port: 3}"
+        }
+        let yaml = """
+            cluster-id: 7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a003
+            at-rest: {keys-file: keys}
+            transport: {peers: tls, clients: tls}
+            nodes: [\(nodes.joined(separator: ", "))]
+            \(lines)
+            """
+        return try ClusterConfiguration(yaml: yaml, file: "c.yaml")
+    }
+
+    /// `info` replaces lines of each node's INFO.
+    private func facts(
+        info: String = "",
+        settings: String = "",
+        down: Set<UInt64> = [],
+        voters: String = "1/2/3"
+    )
+        throws -> ClusterFacts
+    {
+        let configuration = try configuration(settings)
+        let reports = configuration.nodes.map { node in
+            let role = node.number == 1 ? "leader" : "follower"
+            let usual = """
+                group0:role=\(role),term=1,leader=1,members=1/2/3,voters=\(voters) maxmemory:1000 \
+                last_backup_time:\(Self.now) last_logout_list_time:\(Self.now)
+                """
+            let lines = (usual + " " + info).split(separator: " ")
+            let byName = Dictionary(lines.map { ($0.prefix { $0 != ":" }, $0) }) { $1 }
+            let isDown = down.contains(node.number)
+            var report = NodeReport(
+                of: node,
+                InfoReply(isDown ? "" : byName.values.joined(separator: "\r\n"))
+            )
+            if isDown { report.problem = ProbeError("not reachable") }
+            return report
+        }
+        var facts = ClusterFacts(
+            now: Self.now,
+            status: ClusterStatus(nodes: reports, groupCount: 1),
+            nodes: configuration.nodes
+        )
+        for node in configuration.nodes where !down.contains(node.number) {
+            facts.configurations[node.name] = configuration.shownSettings(for: node.name)
+        }
+        facts.stored = StoredSettings(usage: try #require(AppListing.empty))
+        facts.stored?.settings.users = [UserSetting(name: "web", role: "app")]
+        return facts
+    }
+
+    private func findings(_ facts: ClusterFacts) -> [Finding] {
+        Checkup(facts, options: " -o").findings
+    }
+
+    private func checks(_ facts: ClusterFacts) -> String {
+        Set(findings(facts).map(\.check.rawValue)).sorted().joined(separator: " ")
+    }
+
+    @Test(
+        "the nodes' reports",
+        arguments: [
+            ("", ""), ("disk:low", "nodes"), ("storage_faults:lost-log disk:failing", "nodes"),
+            ("clock_offset_seconds:20", "clocks"), ("sealing_key:off", "encryption"),
+            ("tls_cert_expires_in_seconds:86400", "certificates"), ("maxmemory:0", "memory"),
+            ("memory_warnings:limit-too-high=1", "memory"), ("app_memory_percent:a=95", "memory"),
+            ("last_backup_time:0", "backup"), ("last_logout_list_time:1799999000", "logouts"),
+            ("config_last_reload_success_time:1", "settings"), ("level:5 level_max:6", "upgrade"),
+            ("imports:2", "import"),
+        ]
+    )
+    func reports(info: String, expected: String) throws {
+        #expect(checks(try facts(info: info)) == expected)
+    }
+
+    @Test(
+        "the settings that weaken a promise",
+        arguments: [
+            ("reads: lease", "reads"), ("gateway: {introspection-cache: 30s}", ""),
+            ("gateway: {introspection-cache: 600s}", "gateway"), ("disk: {ballast: 0}", "settings"),
+            ("timing: {election: 3s}", "settings"), ("timing: {election: 2s}", ""),
+            ("timing: {election: 5s, parking: 20s, commit: 30s, disk-stall: 10s}", "settings"),
+        ]
+    )
+    func settings(lines: String, expected: String) throws {
+        #expect(checks(try facts(settings: lines)) == expected)
+    }
+
+    @Test("every other setting has a check of its own, or is harmless")
+    func allSettings() throws {
+        let checked = """
+            at-rest.encryption at-rest.keys-file gateway.bound-cookies gateway.cookie \
+            gateway.cookie-attributes gateway.public-url gateway.rotate gateway.trusted-proxies \
+            limits.clients limits.max-memory replicas transport transport.certificate \
+            transport.clients transport.keys-file transport.peers transport.private-key
+            """
+        let harmless = """
+            at-rest.keys-command authority-id database-0 disk.low disk.reserve gateway.oauth \
+            gateway.place-header gateway.wait groups limits.expire-slack limits.http-connections \
+            limits.requests-per-client limits.value-bytes listed-scripts log-level reactors \
+            scripts sentinel-name skip-commands snapshot.bytes snapshot.entries snapshot.trailing \
+            timing.commit timing.disk-stall timing.disk-stop timing.drain timing.handover \
+            timing.heartbeat timing.tick transport.names
+            """
+        let judged =
+            (checked + " " + harmless).split(separator: " ").map(String.init)
+            + RiskySetting.all.map(\.key)
+        let all = try configuration().shownSettings(for: "n1").keys.filter {
+            !$0.hasPrefix("nodes[")
+        }
+        #expect(Set(all).symmetricDifference(judged) == [])
+    }
+
+    @Test("the members, and what the cluster stores")
+    func stored() throws {
+        func checks(after change: (inout ClusterFacts) -> Void) throws -> String {
+            var facts = try facts()
+            change(&facts)
+            return self.checks(facts)
+        }
+        let rule = RuleSetting(
+            prefix: "a",
+            preset: nil,
+            database: 0,
+            remember: Seconds(argument: "5")
+        )
+        #expect(self.checks(try facts(voters: "1")) == "failures nodes")
+        #expect(self.checks(try facts(down: [1, 2, 3])) == "unchecked")
+        #expect(try checks { $0.stored?.settings.users = [] } == "users")
+        #expect(
+            try checks { $0.stored?.settings.apps = [AppSetting(name: "a", memoryBytesMax: 999)] }
+                == ""
+        )
+        #expect(
+            try checks { $0.stored?.settings.apps = [AppSetting(name: "a", memoryBytesMax: 1_001)] }
+                == "memory"
+        )
+        #expect(try checks { $0.stored?.settings.rules = [rule] } == "rules")
+        #expect(try checks { $0.stored?.partial = ["policy 'a'"] } == "settings")
+        #expect(try checks { $0.configurations["n2"]?["scripts"] = "off" } == "settings")
+        #expect(try checks { $0.configurations["n2"]?["reactors"] = "8" } == "")
+        #expect(
+            try checks { $0.configurations["n2"]?["transport.peers"] = "both" } == "settings tls"
+        )
+        #expect(
+            try checks {
+                for node in ["n1", "n2"] { $0.configurations["n1"]?["nodes[\(node)].zone"] = "a" }
+            }
+                == "zones"
+        )
+        #expect(try checks { $0.add(ReplyFields(.null), of: "n1") }.contains("unchecked"))
+    }
+
+    @Test("each warning of the nodes is one finding, also one that this release does not know")
+    func warnings() throws {
+        var facts = try facts(info: "sealing_key:off")
+        facts.warnings = [
+            .init(node: "n1", message: "new", details: ["check": "later", "file": "a"]),
+            .init(node: "n2", message: "new"),
+            .init(node: "n1", message: "swap is on", details: ["check": "swap"]),
+            .init(node: "n1", message: "off", details: ["check": "encryption"]),
+        ]
+        #expect(findings(facts).map(\.check) == [.encryption, .setup, .swap])
+        #expect(findings(facts)[1].problem == "n1, n2: new (file: a)")
+    }
+
+    @Test("keys without a rule get a command that adds it")
+    func keys() throws {
+        var facts = try facts()
+        facts.uncovered = [
+            .init(
+                database: 1,
+                prefix: "2::",
+                preset: SessionKeyPreset(argument: "rails"),
+                count: 30
+            ),
+            .init(database: 0, prefix: "a b:", count: 20),
+            .init(database: 0, prefix: "", count: 10),
+        ]
+        #expect(
+            findings(facts).map(\.command) == [
+                "holdfast session-keys add --preset rails --database 1 -o",
+                "holdfast session-keys add 'a b:' --database 0 -o",
+                "holdfast doctor --waive sessions -o",
+            ]
+        )
+    }
+
+    @Test("no restart is advised without its guard", arguments: [[], [3]] as [Set<UInt64>])
+    func restarts(down: Set<UInt64>) throws {
+        let info =
+            "sealing_key:off unfit:disk config_last_reload_success_time:1 "
+            + "config_needs_restart:reads"
+        let all = findings(try facts(info: info, settings: "reads: lease", down: down))
+        let restarts = all.filter { $0.command.contains("restart") }
+        #expect(restarts.count == 3)
+        for finding in restarts {
+            #expect(finding.command.hasSuffix("can-stop NODE -o && systemctl restart holdfast"))
+            #expect(finding.remedy.contains("first mend") == !down.isEmpty)
+        }
+    }
+}
