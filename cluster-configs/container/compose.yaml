@@ -14,6 +14,8 @@ x-node: &node
     init: {condition: service_completed_successfully}
   restart: unless-stopped
   stop_grace_period: 60s
+  # For 'holdfast backup -'.
+  environment: {TMPDIR: /var/backups/holdfast}
   ulimits:
     nofile: 65536
     memlock: 8388608
@@ -24,31 +26,90 @@ x-node: &node
     timeout: 10s
     start_period: 60s
 
+x-helper: &helper
+  <<: *container
+  depends_on:
+    n1: {condition: service_healthy}
+    n2: {condition: service_healthy}
+    n3: {condition: service_healthy}
+  restart: unless-stopped
+  init: true
+  volumes: ["config:/etc/holdfast:ro", "backups:/var/backups/holdfast"]
+
 services:
-  # Writes the configuration and new keys at the first start, and nothing afterwards.
+  # Writes the configuration and new keys at the first start, and each time the certificate authority for the proxy.
   init:
     <<: *container
-    command: [sh, -c, "test -e /etc/holdfast/holdfast.yaml || holdfast init n1 n2 n3 --directory /etc/holdfast --listen 0.0.0.0"]
-    volumes: ["config:/etc/holdfast"]
+    command:
+      - sh
+      - -ec
+      - |
+        test -e /etc/holdfast/holdfast.yaml || holdfast init n1 n2 n3 --directory /etc/holdfast --listen 0.0.0.0
+        holdfast certs ca >ca.pem
+    volumes: ["config:/etc/holdfast", "ca:/var/lib/holdfast"]
 
   # Each node finds itself in the configuration by its host name.
   n1:
     <<: *node
     hostname: n1
-    volumes: ["config:/etc/holdfast:ro", "n1:/var/lib/holdfast"]
+    volumes: ["config:/etc/holdfast:ro", "n1:/var/lib/holdfast", "backups:/var/backups/holdfast"]
     ports: ["127.0.0.1:7201:7201", "127.0.0.1:7401:7401"]
   n2:
     <<: *node
     hostname: n2
-    volumes: ["config:/etc/holdfast:ro", "n2:/var/lib/holdfast"]
+    volumes: ["config:/etc/holdfast:ro", "n2:/var/lib/holdfast", "backups:/var/backups/holdfast"]
     ports: ["127.0.0.1:7202:7201", "127.0.0.1:7402:7401"]
   n3:
     <<: *node
     hostname: n3
-    volumes: ["config:/etc/holdfast:ro", "n3:/var/lib/holdfast"]
+    volumes: ["config:/etc/holdfast:ro", "n3:/var/lib/holdfast", "backups:/var/backups/holdfast"]
     ports: ["127.0.0.1:7203:7201", "127.0.0.1:7403:7401"]
 
+  # An application with 'network_mode: service:proxy' finds it at 127.0.0.1:6379.
+  proxy:
+    <<: *helper
+    command: [holdfast, proxy, --node, "n1:7101", --node, "n2:7101", --node, "n3:7101", --ca, ca.pem]
+    volumes: ["ca:/var/lib/holdfast:ro"]
+
+  # Writes a backup at its start and then every hour, and keeps the last 24.
+  backup:
+    <<: *helper
+    command: [sh, -c, "while :; do holdfast backup /var/backups/holdfast --keep 24 && sleep 1h || sleep 1m; done"]
+    depends_on:
+      # A backup needs a list that began before it.
+      logouts: {condition: service_healthy}
+
+  # Writes the list of logouts as the user 'logouts'. Ends once a day and begins a new file, so that old ones can go.
+  logouts:
+    <<: *helper
+    working_dir: /var/backups/holdfast
+    command:
+      - sh
+      - -ec
+      - |
+        HOLDFAST_PASSWORD=$$(holdfast users add logouts --role operator --quiet 2>/dev/null ||
+            holdfast users password logouts --quiet)
+        export HOLDFAST_USER=logouts HOLDFAST_PASSWORD
+        exec timeout 1d holdfast session events --handles --all --cursor holdfast-logouts.cursor \
+            >>"holdfast-logouts-$$(date -u +%F).txt"
+    healthcheck: {test: [CMD, test, -s, holdfast-logouts.cursor], interval: 5s, start_period: 60s}
+
+  # docker compose run --rm restore
+  restore:
+    <<: *container
+    profiles: [restore]
+    entrypoint: [bash, /restore.sh]
+    volumes:
+      - ./restore.sh:/restore.sh:ro
+      - config:/etc/holdfast
+      - backups:/var/backups/holdfast
+      - n1:/mnt/n1
+      - n2:/mnt/n2
+      - n3:/mnt/n3
+
 volumes:
+  backups:
+  ca:
   config:
   n1:
   n2:

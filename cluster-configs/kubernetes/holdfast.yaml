@@ -1,4 +1,4 @@
-# The configuration of the three pods. It lacks 'cluster-id': append your own, as docs/operations/containers.md shows.
+# The configuration of the three pods. It lacks 'cluster-id': append your own, as docs/operations/kubernetes.md shows.
 at-rest: {keys-file: keys}
 
 database-0: together

@@ -1,4 +1,4 @@
-# Three nodes in the namespace 'holdfast'. Create the Secret with the keys first: see docs/operations/containers.md.
+# Three nodes in the namespace 'holdfast'. Create the keys' Secret and the backups' claim first: see docs/operations/kubernetes.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 # The host names in holdfast.yaml contain the namespace.

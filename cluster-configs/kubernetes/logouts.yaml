@@ -1,5 +1,5 @@
 # Keeps the list of ended sessions for 'holdfast restore --revoked', beside the backups.
-# It starts once its Secret exists: see docs/operations/containers.md.
+# It starts once its Secret exists: see docs/operations/kubernetes.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -24,6 +24,26 @@ spec:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      initContainers:
+        # restore.sh works here, while its ConfigMap exists.
+        - name: restore
+          image: holdfast
+          command:
+            - sh
+            - -c
+            - >-
+              trap exit TERM; [ ! -e /etc/holdfast/restore ] || echo "waiting for restore.sh: see docs/operations/kubernetes.md";
+              while [ -e /etc/holdfast/restore ]; do sleep 1; done
+          resources:
+            requests: {cpu: 20m, memory: 64Mi}
+            limits: {memory: 512Mi}
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: config, mountPath: /etc/holdfast, readOnly: true}
+            - {name: backups, mountPath: /var/backups/holdfast}
       containers:
         - name: logouts
           image: holdfast
@@ -57,5 +77,6 @@ spec:
             sources:
               - configMap: {name: holdfast}
               - secret: {name: holdfast-keys}
+              - configMap: {name: holdfast-restore, optional: true}
         - name: backups
           persistentVolumeClaim: {claimName: holdfast-backups}

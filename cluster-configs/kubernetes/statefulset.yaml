@@ -7,7 +7,8 @@ spec:
   # One for each node of holdfast.yaml. Changing this number does not change the cluster's members.
   replicas: 3
   serviceName: holdfast-nodes
-  # No pod is ready alone, so none may wait for the previous one. Updates still replace one pod at a time.
+  # No pod is ready alone, so none may wait for the previous one. An update then heeds neither unready pods nor
+  # the disruption budget: see 'preStop'.
   podManagementPolicy: Parallel
   # Time for a restarted node to catch up before an update stops the next one.
   minReadySeconds: 15
@@ -17,8 +18,8 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: holdfast}
     spec:
-      # Above 'timing.drain' + 'timing.handover'.
-      terminationGracePeriodSeconds: 60
+      # A year, because 'preStop' may have to wait for a machine.
+      terminationGracePeriodSeconds: 31536000
       automountServiceAccountToken: false
       # Otherwise Kubernetes sets variables that begin with HOLDFAST_.
       enableServiceLinks: false
@@ -43,6 +44,26 @@ spec:
         # Otherwise each start makes all data files writable for the group.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      initContainers:
+        # restore.sh works here, while its ConfigMap exists.
+        - name: restore
+          image: holdfast
+          command:
+            - sh
+            - -c
+            - >-
+              trap exit TERM; [ ! -e /etc/holdfast/restore ] || echo "waiting for restore.sh: see docs/operations/kubernetes.md";
+              while [ -e /etc/holdfast/restore ]; do sleep 1; done
+          resources:
+            requests: {cpu: 20m, memory: 2Gi}
+            limits: {memory: 2Gi}
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: config, mountPath: /etc/holdfast, readOnly: true}
+            - {name: data, mountPath: /var/lib/holdfast}
       containers:
         - name: holdfast
           image: holdfast
@@ -57,17 +78,27 @@ spec:
             - {name: peer, containerPort: 7301}
             - {name: https, containerPort: 7401}
             - {name: sentinel, containerPort: 7501}
+          # The node serves until the others can spare it. Each new process notices if the Service is gone.
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - while holdfast can-stop "$HOLDFAST_NODE" --wait 30; [ $? = 75 ]; do :; done 2>&1 | tee /proc/1/fd/2
           # /livez does not ask for a majority: a restart would not bring one back.
           startupProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 60
           livenessProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # /readyz does. Two failures in a row outlast an election.
           readinessProbe:
             httpGet: {path: /readyz, port: https, scheme: HTTPS}
@@ -86,7 +117,10 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/holdfast, readOnly: true}
             - {name: data, mountPath: /var/lib/holdfast}
+            - {name: scratch, mountPath: /var/tmp}
       volumes:
+        # For 'holdfast backup -'.
+        - {name: scratch, emptyDir: {}}
         - name: config
           projected:
             # 0440. The node refuses keys that everybody can read, as they are by default.
@@ -94,6 +128,7 @@ spec:
             sources:
               - configMap: {name: holdfast}
               - secret: {name: holdfast-keys}
+              - configMap: {name: holdfast-restore, optional: true}
   volumeClaimTemplates:
     - metadata:
         name: data

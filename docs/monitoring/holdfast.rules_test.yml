@@ -207,3 +207,23 @@ tests:
         eval_time: 25h
         exp_samples:
           - {labels: '{alertname="HoldfastUpgradeNotFinalized", instance="n1"}', value: 1}
+
+  - name: targets that vanish from service discovery
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast", instance="n1"}', values: '1x40 stale'}
+      - {series: 'up{job="holdfast", instance="n2"}', values: '1x10 stale'}
+      - {series: 'holdfast_group_members{group="0", job="holdfast", instance="n1"}', values: '2x40 stale'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: HoldfastNodeMissing, exp_alerts: []}
+      - eval_time: 20m
+        alertname: HoldfastNodeMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations: {summary: "1 members of holdfast are no target of Prometheus; see whether they run"}
+      - {eval_time: 40m, alertname: HoldfastAllNodesMissing, exp_alerts: []}
+      - eval_time: 50m
+        alertname: HoldfastAllNodesMissing
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast}
+            exp_annotations: {summary: "no node of holdfast is a target of Prometheus any more"}

@@ -80,10 +80,10 @@ collect_documents() {
     local program docs=$1/share/doc/holdfast
     mkdir -p "$docs" "$1"/share/{man/man1,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
     python3 "$CODE/licenses.py" "$BUILD_DIR" "${PROGRAMS[@]/#/$BIN/}" >"$docs/copyright"
-    # By their names, so that no keys file that somebody created beside the manifests is shipped.
-    (cd "$ROOT" && cp -r --parents --no-preserve=mode README.md SECURITY.md CHANGELOG.md docs \
-        cluster-configs/container/{Dockerfile,compose.yaml} \
-        cluster-configs/kubernetes/{kustomization,services,statefulset,budget,backup,holdfast}.yaml "$docs")
+    # Without the keys, passwords and data that the manual lets people create beside these files.
+    tar -C "$ROOT" --create --dereference --mode u=rwX,go=rX --exclude 'cluster-configs/keys*' --exclude 'cluster-configs/*/keys*' \
+        --exclude '*.pem' --exclude '*.password' --exclude '.*' --exclude __pycache__ \
+        README.md SECURITY.md CHANGELOG.md CONTRIBUTING.md LICENSE docs cluster-configs | tar -C "$docs" --extract --no-same-owner
     write_manuals "$1/share/man/man1"
     for program in "${PROGRAMS[@]}"; do
         "$BIN/$program" --generate-completion-script bash | sed '1{/^#!/d}' >"$1/share/bash-completion/completions/$program"
