@@ -66,19 +66,19 @@ class Log:
 log = Log()
 
 
-def attempt(*words: Word, seconds: float = 300, cwd: Path | None = None) -> subprocess.CompletedProcess[str]:
-    """Runs a command, and logs it with its output."""
+def attempt(*words: Word, seconds: float = 300, cwd: Path | None = None, quiet: bool = False) -> subprocess.CompletedProcess[str]:
+    """Runs a command, and logs it with its output. If `quiet`, only with its errors."""
     log.command(words)
     result = subprocess.run(
         words, cwd=cwd, timeout=seconds, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace"
     )
-    log.write(f"{result.stdout}{result.stderr}[exit code {result.returncode}]")
+    log.write(f"{'' if quiet else result.stdout}{result.stderr}[exit code {result.returncode}]")
     return result
 
 
-def run(*words: Word, seconds: float = 300, cwd: Path | None = None) -> str:
+def run(*words: Word, seconds: float = 300, cwd: Path | None = None, quiet: bool = False) -> str:
     """Returns the standard output of a command that must succeed."""
-    result = attempt(*words, seconds=seconds, cwd=cwd)
+    result = attempt(*words, seconds=seconds, cwd=cwd, quiet=quiet)
     last_line = (result.stderr.strip() or result.stdout.strip()).rpartition("\n")[2]
     expect(result.returncode == 0, f"'... {shlex.join(map(str, words[-4:]))}' exited with {result.returncode}: {last_line}")
     return result.stdout.strip()

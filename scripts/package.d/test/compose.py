@@ -1,64 +1,97 @@
-"""Runs the image with the commands, users and volumes of the Compose file."""
-from typing import Any
+"""Runs both Compose files under a Docker engine, as docs/operations/containers.md and the guide for development say."""
+import json
+import resource
+import shutil
+from contextlib import closing
 
-from clients import add_application, http_status
-from common import Paths, expect, run, wait_for
-from container import CONFIGS, Container, Image, Mount, build_image, documents, hosts_file, running
-from network import Host, network
-
-
-def create(paths: Paths, image: Image, name: str, service: dict[str, Any], hosts: dict[str, Host]) -> Container:
-    expect(service["image"] == image.name, f"the service {name} does not use {image.name}")
-    expect(service["read_only"] and service["cap_drop"] == ["ALL"], f"the service {name} has more rights than it needs")
-    mounts = [hosts_file(paths, hosts)]
-    for volume in service["volumes"]:
-        source, target, *options = volume.split(":")
-        directory = paths.work / f"volume-{source}"
-        if not directory.exists():
-            # A new named volume is a copy of the image's directory, with its owner and mode.
-            run("cp", "-a", f"{image.root}{target}", directory)
-        mounts.append(Mount(directory, target, "ro" in options))
-    command = image.config.get("Entrypoint", []) + service.get("command", image.config["Cmd"])
-    hostname = service.get("hostname", "0123456789ab")
-    return Container(image, hostname, hosts[name], service["user"], command, mounts, service.get("environment", {}))
+import engines
+from clients import add_application, http_status, resp
+from common import ROOT, Paths, Word, attempt, expect, run, wait_for
+from visitors import Visitors
 
 
 def check(paths: Paths) -> str:
-    services = documents(CONFIGS / "container/compose.yaml")[0]["services"]
-    image = build_image(paths)
-    with network(len(services)) as hosts:
-        named_hosts = dict(zip(services, hosts, strict=True))
-        containers = {name: create(paths, image, name, services[name], named_hosts) for name in services}
-        init = containers.pop("init")
-        nodes = list(containers.values())
+    return engines.boxed(paths, both)
 
-        def is_healthy(name: str) -> bool:
-            return containers[name].attempt(*services[name]["healthcheck"]["test"][1:]).returncode == 0
 
-        def up() -> None:
-            init.run(*init.command)
-            for node in nodes:
-                node.start()
-            wait_for("healthy containers", lambda: all(map(is_healthy, containers)))
+def both(paths: Paths) -> str:
+    engines.start_docker(paths)
+    visitors = three_nodes(paths)
+    development(paths)
+    return f"three nodes keep {visitors} over a lost node and a restore; the development file runs from a Windows clone"
 
-        def stop(name: str) -> None:
-            containers[name].terminate()
-            containers[name].expect_clean_exit(int(services[name]["stop_grace_period"].removesuffix("s")))
 
-        with running(nodes):
-            up()
-            # Clients on the engine's machine reach the published ports as 'localhost'.
-            application = add_application(nodes[0].run, "localhost")
-            for name, node in containers.items():
-                application.port, http_port = (int(port.split(":")[-1]) for port in services[name]["ports"])
-                application.log_in(node.host.address)
-                expect(http_status(node.host.address, http_port, "/livez") == 200, f"{name} publishes no HTTP port")
-            first, *others = containers
-            stop(first)
-            wait_for("the others to be healthy without the first node", lambda: all(map(is_healthy, others)))
-            for name in others:
-                stop(name)
-            up()
-            for node in nodes:
-                application.expect_sessions(node.host.address)
-    return "the image serves logins as the Compose file runs it, and keeps them over a restart"
+def three_nodes(paths: Paths) -> Visitors:
+    folder = shutil.copytree(engines.CONFIGS / "container", paths.work / "container")
+    # An engine cannot give its containers more open files than it has.
+    files = min(65536, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
+    limits = {"services": {name: {"ulimits": {"nofile": files}} for name in ("n1", "n2", "n3")}}
+    (folder / "compose.override.yaml").write_text(json.dumps(limits))
+
+    def compose(line: str, *more: Word) -> str:
+        return run("docker", "compose", *line.split(), *more, cwd=folder)
+
+    def tool(line: str) -> str:
+        return compose(f"exec -T n1 holdfast {line}")
+
+    def is_ready_for_production() -> bool:
+        return attempt("docker", "compose", "exec", "-T", "n1", "holdfast", "doctor", cwd=folder).returncode == 0
+
+    compose("up --wait n1 n2 n3")
+    application = add_application(lambda *words: compose("exec -T n1", *words), "localhost")
+    for number in 1, 2, 3:
+        application.port = 7200 + number
+        application.log_in("127.0.0.1")
+        expect(http_status("127.0.0.1", 7400 + number, "/livez") == 200, f"n{number} publishes no HTTP port")
+    tool("session-keys add --preset django")
+    compose("up --wait backup proxy")
+    visitors = Visitors(application.password)
+    wait_for("the proxy", lambda: "6379" in compose("logs proxy"))
+    with visitors.load():
+        compose("kill n2")
+        visitors.expect_service()
+        compose("up --wait n2")
+    wait_for("the doctor's consent", is_ready_for_production)
+    compose("exec -T n1 sh -c", "holdfast backup - | holdfast verify -")
+    tool("backup /var/backups/holdfast --keep 24")
+    visitors.visit(logins=0, logouts=10)
+    handle = visitors.ended[-1][0][:22]
+    wait_for("the list of logouts", lambda: handle in compose("exec -T n1 sh -c", "cat /var/backups/holdfast/*.txt"))
+    expect(attempt("docker", "compose", "run", "--rm", "restore", cwd=folder).returncode == 1, "a restore runs beside the nodes")
+
+    compose("down")
+    run("docker", "volume", "rm", "holdfast_n1", "holdfast_n2")
+    compose("create n1 n2 n3")
+    compose("run --rm restore")
+    compose("up --wait n1 n2 n3 backup proxy")
+    wait_for("the proxy", lambda: "6379" in compose("logs proxy"))
+    visitors.expect_state()
+    application.expect_sessions("127.0.0.1")
+    wait_for("the doctor's consent", is_ready_for_production)
+    compose("down --volumes")
+    return visitors
+
+
+def development(paths: Paths) -> None:
+    """Builds the last commit, with a 'swift' image whose compiler hands out the package's programs."""
+    clone, compiler = paths.work / "clone", paths.work / "compiler"
+    run("git", "clone", "--quiet", "--config", "core.autocrlf=true", ROOT, clone)
+    compiler.mkdir()
+    stand_ins = {
+        "dpkg-query": "echo install ok installed", "ld": ":", "strip": ":", "swiftc": "exit 1",
+        "clang": "case $1 in -print-file-name=*) echo /usr/lib/${1#*=};; *) echo header;; esac",
+        "swift": "mkdir -p .build/release; cp /usr/bin/holdfast* .build/release",
+    }
+    for name, script in stand_ins.items():
+        (compiler / name).write_text(f"#!/bin/sh\n{script}\n")
+        (compiler / name).chmod(0o755)
+    (compiler / "Dockerfile").write_text(f"FROM holdfast:{paths.version}\nUSER root\nCOPY . /usr/local/bin\n")
+    run("docker", "build", "-t", "swift:6.3-bookworm", compiler)
+    run("docker", "compose", "up", "--wait", cwd=clone, seconds=900)
+    with closing(resp.Connection(7201)) as connection:
+        connection.ask("SET", "kept", "yes")
+    run("docker", "compose", "down", cwd=clone)
+    run("docker", "compose", "up", "--wait", cwd=clone)
+    with closing(resp.Connection(7203)) as connection:
+        expect(connection.ask("GET", "kept") == "yes", "the development cluster loses its data at 'down'")
+    run("docker", "compose", "down", "--volumes", cwd=clone)

@@ -1,11 +1,16 @@
 """Checks the files of dist/ without installing them."""
 import re
+import sys
 from pathlib import Path
 
-from common import Paths, attempt, expect, run
+from common import ROOT, Paths, attempt, expect, run
+
+sys.path.append(str(ROOT / "scripts"))
+from check_pages import is_page, links, read  # noqa: E402
 
 PROGRAMS = "holdfast", "holdfastd"
 EXPOSURE_MAX = 2.0
+SOURCE_CODE = "Sources", "Tests", "scripts", "Package.swift", ".ci"
 
 
 def check(paths: Paths) -> str:
@@ -20,10 +25,20 @@ def check(paths: Paths) -> str:
     for program in PROGRAMS:
         check_symbols(tree, program)
         check_help(tree, program)
+    check_documents(tree / "usr/share/doc/holdfast")
     notices = (tree / "usr/share/doc/holdfast/copyright").read_text()
     for name in "swift-nio ", "swift-crypto ", "BoringSSL", "jemalloc", "Swift runtime":
         expect(name in notices, f"the copyright file lacks {name}")
-    return f"checksums, lintian, symbols, manuals, completions; the unit's exposure is {exposure(tree)}"
+    return f"checksums, lintian, symbols, manuals, links, completions; the unit's exposure is {exposure(tree)}"
+
+
+def check_documents(docs: Path) -> None:
+    """The package must have all examples and configurations, and each file that its manual links outside the source code."""
+    files = read(docs)
+    wanted = set(run("git", "-C", ROOT, "ls-files", "docs", "cluster-configs", quiet=True).split("\n"))
+    wanted |= {target for path in filter(is_page, files) for _, target, _ in links(path, files[path])}
+    missing = [path for path in wanted if not (docs / path).exists() and path.split("/")[0] not in SOURCE_CODE]
+    expect(not missing, f"the package lacks {', '.join(sorted(missing))}")
 
 
 def check_symbols(tree: Path, program: str) -> None:

@@ -1,41 +1,43 @@
-"""Checks the Compose file and the Kubernetes manifests with the validators of others, and against each other."""
-import shutil
+"""Checks the Compose file, the manifests and the chart with the validators of others, and against each other."""
 from pathlib import Path
 from typing import Any
 
-from common import Paths, attempt, expect, run
-from container import CONFIGS, documents
+import engines
+from common import ROOT, Paths, attempt, expect, run
+from engines import CONFIGS, documents
 
 
-def validators(paths: Paths) -> Path:
-    """Installs the validators once, and returns their directory."""
-    directory = paths.cache / "validators"
-    if not (directory / "complete").exists():
-        expect(shutil.which("micromamba"), "micromamba is not in PATH; install it to get the validators from conda-forge")
-        shutil.rmtree(directory, ignore_errors=True)
-        run("micromamba", "create", "-y", "-p", directory / "conda", "-c", "conda-forge", "docker-compose", "kubernetes-client")
-        run("/usr/bin/python3", "-m", "venv", directory / "python")
-        run(directory / "python/bin/pip", "install", "kubernetes-validate")
-        (directory / "complete").touch()
-    return directory
+def validator(paths: Paths) -> Path:
+    """Installs kubernetes-validate once, and returns it."""
+    program = paths.cache / "validator/bin/kubernetes-validate"
+    if not program.exists():
+        run("/usr/bin/python3", "-m", "venv", program.parents[1])
+        run(program.with_name("pip"), "install", "kubernetes-validate")
+    return program
 
 
 def validate(paths: Paths) -> str:
-    tools = validators(paths)
-    rendered = paths.work / "rendered.yaml"
-    rendered.write_text(run(tools / "conda/bin/kubectl", "kustomize", CONFIGS / "kubernetes") + "\n")
-    checks: list[tuple[list[str | Path], Path, list[str], str]] = [
-        ([tools / "conda/bin/docker-compose", "-f"], CONFIGS / "container/compose.yaml", ["config"], "read_only"),
-        ([tools / "python/bin/kubernetes-validate", "--strict"], rendered, [], "readOnlyRootFilesystem"),
-    ]
-    for before, file, after, key in checks:
-        run(*before, file, *after)
-        misspelled = paths.work / "misspelled.yaml"
-        misspelled.write_text(file.read_text().replace(key, key + "x"))
-        expect(attempt(*before, misspelled, *after).returncode != 0, f"the validator accepts a misspelled '{key}'")
-    objects = {(each["kind"], each["metadata"]["name"]): each for each in documents(rendered)}
-    check_relations(objects)
-    return f"docker-compose accepts the Compose file, kubernetes-validate {len(objects)} objects"
+    compose = engines.install(paths) / "usr/libexec/docker/cli-plugins/docker-compose"
+    expect_strict(paths, CONFIGS / "container/compose.yaml", "read_only", [compose, "-f"], ["config"])
+    chart = ["helm", "template", "holdfast", CONFIGS / "helm/holdfast", "-f", ROOT / "docs/examples/kubernetes/values.yaml"]
+    options = "nodes=5,spread=zones,networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=web"
+    count = 0
+    for command in ["kubectl", "kustomize", CONFIGS / "kubernetes"], chart, [*chart, "--set", options]:
+        rendered = paths.work / "rendered.yaml"
+        rendered.write_text(run(*command, quiet=True) + "\n")
+        expect_strict(paths, rendered, "readOnlyRootFilesystem", [validator(paths), "--strict"], [])
+        objects = {(each["kind"], each["metadata"]["name"]): each for each in documents(rendered) if each}
+        check_relations(objects)
+        count += len(objects)
+    return f"docker-compose accepts the Compose file, kubernetes-validate {count} objects"
+
+
+def expect_strict(paths: Paths, file: Path, key: str, before: list[str | Path], after: list[str]) -> None:
+    """A validator must accept the file, but not with a misspelled key."""
+    run(*before, file, *after)
+    misspelled = paths.work / "misspelled.yaml"
+    misspelled.write_text(file.read_text().replace(key, key + "x"))
+    expect(attempt(*before, misspelled, *after).returncode != 0, f"the validator accepts a misspelled '{key}'")
 
 
 def check_relations(objects: dict[tuple[str, str], Any]) -> None:

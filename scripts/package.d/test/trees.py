@@ -40,19 +40,34 @@ def minimal(paths: Paths) -> Path:
     return tree
 
 
+def container_base(paths: Paths) -> Path:
+    """Returns a tree with the packages that the Dockerfiles install, so that their apt needs no network."""
+    tree = paths.cache / "debian-container"
+    if not tree.exists():
+        new = with_packages(paths, tree.name, "libsqlite3-0", "wget")
+        (new / "etc/apt/sources.list").write_text("")
+        new.rename(tree)
+    return tree
+
+
+def with_packages(paths: Paths, name: str, *packages: str) -> Path:
+    new = paths.work / name
+    run("cp", "-a", minimal(paths), new)
+    run(*inside(new), "apt-get", "update")
+    run(*inside(new), "apt-get", "install", "-y", "--no-install-recommends", *packages)
+    run(*inside(new), "apt-get", "clean")
+    # They only slow apt down.
+    for file in (new / "var/lib/apt/lists").glob("*_*"):
+        file.unlink()
+    return new
+
+
 def bootable(paths: Paths) -> Path:
     """Returns a tree with systemd, and with the libraries that the programs need, so that apt needs no network."""
     tree = paths.cache / "debian-bootable"
     if not tree.exists():
-        new = paths.work / tree.name
-        run("cp", "-a", minimal(paths), new)
-        run(*inside(new), "apt-get", "update")
-        run(*inside(new), "apt-get", "install", "-y", "--no-install-recommends", "systemd", "systemd-sysv", "libsqlite3-0")
-        run(*inside(new), "apt-get", "clean")
+        new = with_packages(paths, tree.name, "systemd", "systemd-sysv", "libsqlite3-0")
         # Each machine creates its own.
         (new / "etc/machine-id").write_text("")
-        # They only slow apt down.
-        for file in (new / "var/lib/apt/lists").glob("*_*"):
-            file.unlink()
         new.rename(tree)
     return tree
