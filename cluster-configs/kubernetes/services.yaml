@@ -15,6 +15,16 @@ spec:
     - {name: https, port: 7401, targetPort: https}
     - {name: sentinel, port: 7501, targetPort: sentinel}
 ---
+# Has an address while a pod is ready, and has not been told to stop. 'preStop' asks for it.
+apiVersion: v1
+kind: Service
+metadata:
+  name: holdfast-staying
+  labels: {app.kubernetes.io/name: holdfast}
+spec:
+  clusterIP: None
+  selector: {app.kubernetes.io/name: holdfast}
+---
 # One address for clients, which leads to the ready nodes.
 apiVersion: v1
 kind: Service

@@ -78,14 +78,19 @@ spec:
             - {name: peer, containerPort: 7301}
             - {name: https, containerPort: 7401}
             - {name: sentinel, containerPort: 7501}
-          # The node serves until the others can spare it. Each new process notices if the Service is gone.
+          # The node serves until the others can spare it, unless they all have to stop too.
+          # Each new process notices if the Service is gone.
           lifecycle:
             preStop:
               exec:
                 command:
                   - sh
                   - -c
-                  - while holdfast can-stop "$HOLDFAST_NODE" --wait 30; [ $? = 75 ]; do :; done 2>&1 | tee /proc/1/fd/2
+                  - |
+                    left=3
+                    while [ $left -gt 0 ] && { holdfast can-stop "$HOLDFAST_NODE" --wait 30; [ $? = 75 ]; }; do
+                        if getent hosts holdfast-staying >/dev/null; then left=3; else left=$((left - 1)); fi
+                    done 2>&1 | tee /proc/1/fd/2
           # /livez does not ask for a majority: a restart would not bring one back.
           startupProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}

@@ -10,7 +10,7 @@ from check_pages import is_page, links, read  # noqa: E402
 
 PROGRAMS = "holdfast", "holdfastd"
 EXPOSURE_MAX = 2.0
-SOURCE_CODE = "Sources", "Tests", "scripts", "Package.swift", ".ci"
+SOURCE_CODE = "Sources", "Tests", "scripts", "Package.swift", "compose.yaml", ".ci"
 
 
 def check(paths: Paths) -> str:

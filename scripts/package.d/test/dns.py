@@ -17,10 +17,12 @@ def addresses(item: Any) -> dict[str, str]:
     domain = f"{metadata['namespace']}.svc.cluster.local"
     if "spec" in item:
         return {f"{metadata['name']}.{domain}": item["spec"]["clusterIP"]} if item["spec"]["clusterIP"] != "None" else {}
-    return {
-        f"{each['hostname']}.{metadata['labels']['kubernetes.io/service-name']}.{domain}": each["addresses"][0]
-        for each in item.get("endpoints") or [] if "hostname" in each and each["conditions"]["ready"]
-    }
+    service = f"{metadata['labels']['kubernetes.io/service-name']}.{domain}"
+    ready = [each for each in item.get("endpoints") or [] if each["conditions"]["ready"]]
+    names = {f"{each['hostname']}.{service}": each["addresses"][0] for each in ready if "hostname" in each}
+    if ready and "service.kubernetes.io/headless" in metadata["labels"]:
+        names[service] = ready[0]["addresses"][0]
+    return names
 
 
 def watch(kind: str) -> None:

@@ -37,7 +37,7 @@ def both(paths: Paths) -> str:
     plugins = engines.install(paths) / "usr/lib/cni"
     run("bash", engines.HERE / "kubelets.sh", folder, paths.work / "images.tar", plugins, seconds=600)
     results = []
-    for name, steps in ("the chart", chart), ("the manifests", manifests):
+    for name, steps in ("the manifests", manifests), ("the chart", chart):
         cluster = Installation(paths)
         try:
             steps(cluster)
@@ -46,7 +46,8 @@ def both(paths: Paths) -> str:
             attempt("kubectl", "-n", "holdfast", "logs", "-l", "!none", "--all-containers", "--prefix", "--ignore-errors")
             raise
         results.append(f"{name}: {cluster.visitors}")
-        run("kubectl", "delete", "namespace", "holdfast", "--timeout", "3m")
+        # This deletes the pods first, while their names still resolve.
+        run("kubectl", "delete", "namespace", "holdfast", "--timeout", "5m", seconds=330)
     return f"no request failed, and no logout was undone; {'; '.join(results)}"
 
 

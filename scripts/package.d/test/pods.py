@@ -59,8 +59,8 @@ class Installation:
         self.kubectl(f"delete pod {NODES[0]}")
         update()
         wait_for("the update", lambda: "deletionTimestamp" in self.get(f"pod/{NODES[2]}")["metadata"])
-        # Longer than one run of the pod's 'can-stop'.
-        end = time.monotonic() + 45
+        # Longer than the pod would wait if it believed that all have to stop.
+        end = time.monotonic() + 125
         while time.monotonic() < end:
             self.visitors.expect_service()
         expect("waiting:" in self.kubectl(f"logs {NODES[2]} -c holdfast"), "the pod's log does not say why it waits")

@@ -14,6 +14,14 @@ spec:
     - {name: https, port: 7401, targetPort: https}
     - {name: sentinel, port: 7501, targetPort: sentinel}
 ---
+# Has an address while a pod is ready, and has not been told to stop. 'preStop' asks for it.
+apiVersion: v1
+kind: Service
+metadata: {{- include "holdfast.metadata" (list . "-staying") | nindent 2 }}
+spec:
+  clusterIP: None
+  selector: {{ $labels }}
+---
 # One address for clients, which leads to the ready nodes.
 apiVersion: v1
 kind: Service
