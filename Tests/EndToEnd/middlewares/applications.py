@@ -114,9 +114,9 @@ class Application:
     # The headings of its code in log-out-everywhere.md.
     recipe: tuple[str, ...] = ()
 
-    def settings(self) -> str:
+    def settings(self, has_recipe: bool = False) -> str:
         blocks = [guide.code(heading, self.page) for heading in self.headings]
-        blocks += [guide.code(heading, "guides/log-out-everywhere") for heading in self.recipe]
+        blocks += [guide.code(heading, guide.RECIPE) for heading in self.recipe if has_recipe]
         return with_our_ports("".join(blocks))
 
     def rule(self) -> list[str]:
@@ -136,7 +136,9 @@ APPLICATIONS = {
         php("phpredis.php"), ["PHP", "phpredis", "With locking"], rule_heading="phpredis", has_lock=True
     ),
     "symfony": Application(php("symfony.php"), ["PHP", "Symfony"]),
-    "laravel": Application(php("laravel.php"), ["A new id for an ended session", "Laravel"], has_lock=True),
+    "laravel": Application(
+        php("laravel.php"), ["A new id for an ended session", "Laravel"], has_lock=True, recipe=("Laravel",)
+    ),
     "redis-rack": Application(ruby("rack.ru"), ["redis-rack"]),
     "rails": Application(ruby("rails.ru"), ["Rails"]),
     "devise": Application(ruby("devise.ru"), ["Devise", "Rails"]),

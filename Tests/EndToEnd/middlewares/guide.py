@@ -4,6 +4,8 @@ import shlex
 
 from harness import ROOT, Failed
 
+RECIPE = "guides/log-out-everywhere"
+
 
 def page(name: str = "guides/middlewares") -> str:
     return (ROOT / f"docs/{name}.md").read_text()
@@ -24,6 +26,11 @@ def code(heading: str, name: str = "guides/middlewares") -> str:
 def rule(heading: str) -> list[str]:
     """Returns the arguments of the command that adds a middleware's rule."""
     return shlex.split(under(heading, r"^    holdfast (session-keys add [^\n]*)", page()))
+
+
+def policy() -> list[str]:
+    """Returns the arguments of the command that sets the recipe's policy."""
+    return shlex.split(under("The policy", r"^    holdfast (policy set [^\n]*)", page(RECIPE)))
 
 
 def cell(name: str, column: str) -> str:

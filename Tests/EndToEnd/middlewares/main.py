@@ -14,16 +14,17 @@ from collections.abc import Callable, Container, Iterator
 from typing import Any
 
 import guide
+import recipe
 import stores
 from applications import APPLICATIONS, USERS, Site
 from compare import Servers
 from crashes import Tally, crash, under_load, upgrade
 from harness import Failed, expect, say
-from races import Race, log_out_everywhere, login_with_old_cookie, next_login
+from races import Race, login_with_old_cookie, next_login
 from replays import REPLAYS, RULES
 from users import User, is_valid
 
-FIRST_PORT = 18001
+FIRST_PORT, RECIPE_PORT = 18001, 18020
 # Applications under load at once. More would only wait for the processor, with fewer commands in flight.
 BATCH = 3
 # The middlewares that take part in each phase.
@@ -128,12 +129,18 @@ class Run:
         check_session(user, application.has_lock, tuple(prefixes))
         self.results[name][store] = ["login", "update", *["lock"] * application.has_lock, "logout"]
 
-    def check_recipe(self, name: str, store: str, column: str) -> None:
-        """A logout everywhere must have the same outcome as a single logout."""
-        if APPLICATIONS[name].recipe:
-            found = log_out_everywhere(port_of(name), self.folder(name, store))
-            self.results[name]["table"][f"everywhere {column}"] = found
-            expect(found == guide.cell(name, column), f"the result of a logout everywhere is '{found}'")
+    def check_recipe(self, name: str, title: str, cluster: stores.Cluster) -> None:
+        """Runs an instance of its own: in the others, the recipe would hide a rule that fails."""
+        application = APPLICATIONS[name]
+        if not application.recipe:
+            return
+        site = Site(self.options.tools, self.work / f"{name}-recipe-{title.replace(' ', '-')}", RECIPE_PORT)
+        site.folder.mkdir()
+        (site.folder / "settings").write_text(application.settings(has_recipe=True))
+        cluster.as_operator(*guide.policy())
+        with application.start(site):
+            recipe.check(site)
+        self.results[name]["table"]["everywhere"] = "holds"
 
     def on_redis(self) -> None:
         with stores.redis_with_sentinel(self.work):
@@ -145,7 +152,6 @@ class Run:
                         race.load_and_log_out()
                         race.save()
                         self.record(name, "on Redis", race.outcome())
-                        self.check_recipe(name, "redis", "on Redis")
 
     def replay(self, cluster: stores.Cluster) -> None:
         with stores.redis(self.work, stores.REFERENCE):
@@ -179,7 +185,7 @@ class Run:
                     if APPLICATIONS[name].has_lock:
                         race.user.check_lock()
                     self.record(name, "login with the old cookie", login_with_old_cookie(new_user(name, "carol")))
-                    self.check_recipe(name, store, "with the rule")
+                    self.check_recipe(name, title, cluster)
 
     def load(self, phase: str, names: list[str], disturb: Callable[[list[Tally]], None]) -> None:
         users = {}

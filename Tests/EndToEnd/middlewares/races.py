@@ -4,7 +4,6 @@ import copy
 import pathlib
 
 from harness import Failed, expect
-from stores import ADDRESS, ask
 from users import User, is_valid
 
 
@@ -23,34 +22,6 @@ def login_with_old_cookie(user: User) -> str:
     user.count()
     copy.deepcopy(user).log_out()
     return next_login(user)
-
-
-def log_out_everywhere(port: int, folder: pathlib.Path) -> str:
-    """Returns whether a logout of all devices holds, while one of them has a request in flight."""
-    name = f"dave{port}"
-    phone, laptop, tablet, stranger = (User(port, user) for user in (name, name, name, "erin"))
-    for device in (phone, laptop, tablet, stranger):
-        device.request(f"/tracked_login?{device.name}")
-        device.count()
-    before_logout = copy.deepcopy(laptop)
-    with laptop.held_request(folder):
-        phone.request("/everywhere")
-        expect(not any(map(is_valid, (phone, laptop, tablet))), "a device is still logged in after the logout everywhere")
-    expect(is_valid(stranger), "the logout everywhere has ended another user's session")
-    if is_valid(before_logout) or is_valid(laptop):
-        return "undone"
-    laptop.request(f"/tracked_login?{name}")
-    laptop.count()
-    tracked = ask(ADDRESS, "SMEMBERS", f"user-sessions:{name}").value
-    expect(len(tracked) == 1, f"after the next login the user's set has {tracked}")
-    laptop.slow_path = "/new_id"
-    laptop.request(laptop.slow_path)
-    laptop.count()
-    phone.request(f"/tracked_login?{name}")
-    expect(is_valid(phone), "the device that has logged out everywhere cannot log in again")
-    with laptop.held_request(folder):
-        phone.request("/everywhere")
-    return "undone" if is_valid(laptop) else "holds"
 
 
 class Race(contextlib.ExitStack):

@@ -51,6 +51,13 @@ class Cluster(Nodes):
         """Runs `holdfast`, with this cluster's file in place of CONFIG."""
         return self.run(self.binaries / "holdfast", *(self.config if word == "CONFIG" else word for word in arguments))
 
+    def as_operator(self, *arguments: str) -> None:
+        """Runs a command for which the cluster's keys are no login."""
+        file = self.work / "operator"
+        if not file.exists():
+            file.write_text(json.loads(self.tool("users add ops --role operator --json"))["password"])
+        self.command(*arguments, "--user", "ops", "--password-file", str(file))
+
     def rules(self) -> list[dict[str, Any]]:
         return json.loads(self.tool("session-keys list --json"))["rules"]
 

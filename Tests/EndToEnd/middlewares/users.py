@@ -33,7 +33,7 @@ class User:
     """Uses an application in apps/: /login?NAME, /logout, and /count, which adds one and returns "NAME COUNT".
 
     /count?slow pauses between reading and writing the session. /form?TOKEN stores a token, and /login returns it.
-    With a recipe to log out everywhere, /tracked_login?NAME also tracks the session, and /everywhere ends all of the user's.
+    recipe.py has further paths.
     """
 
     # The least increase of the count from one request to the next.
@@ -43,6 +43,7 @@ class User:
     def __init__(self, port: int, name: str) -> None:
         self.port, self.name = port, name
         self.cookies: dict[str, str] = {}
+        self.headers: dict[str, str] = {}
 
     def request(self, path: str, form: dict[str, str] | None = None) -> Page:
         if form is None:
@@ -53,7 +54,7 @@ class User:
         cookies = "; ".join(f"{name}={value}" for name, value in self.cookies.copy().items())
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=REQUEST_SECONDS)
         try:
-            connection.request(method, path, body, headers | {"Cookie": cookies})
+            connection.request(method, path, body, self.headers | headers | {"Cookie": cookies})
         except OSError as error:
             connection.close()
             raise Failed(f"{path}: {error!r}") from error

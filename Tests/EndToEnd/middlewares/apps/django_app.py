@@ -1,14 +1,16 @@
-"""Django with sessions in its cache. See users.py for the paths."""
+"""Django with sessions in its cache. See users.py and recipe.py for the paths."""
 # mypy: disable-error-code="import"
 import runpy
 
 from django.conf import settings
+from django.contrib.auth import SESSION_KEY, user_logged_in, user_logged_out
 from django.core.wsgi import get_wsgi_application
 from django.http import HttpRequest, HttpResponse
 from django.urls import path
-from gate import pass_gate
+from gate import behind_proxy, pass_gate
 
 guide = runpy.run_path("settings")
+NativeSession = guide.get("NativeSession")
 
 
 def form(request: HttpRequest) -> HttpResponse:
@@ -18,16 +20,16 @@ def form(request: HttpRequest) -> HttpResponse:
 
 def login(request: HttpRequest) -> HttpResponse:
     request.session.cycle_key()
-    request.session.update({"user": request.META["QUERY_STRING"], "count": 0})
+    request.session.update({SESSION_KEY: request.META["QUERY_STRING"], "count": 0})
     return HttpResponse(request.session.get("token", ""))
 
 
 def count(request: HttpRequest) -> HttpResponse:
-    if "user" not in request.session:
+    if SESSION_KEY not in request.session:
         return HttpResponse(status=401)
     pass_gate()
     request.session["count"] += 1
-    return HttpResponse(f"{request.session['user']} {request.session['count']}")
+    return HttpResponse(f"{request.session[SESSION_KEY]} {request.session['count']}")
 
 
 def logout(request: HttpRequest) -> HttpResponse:
@@ -35,32 +37,38 @@ def logout(request: HttpRequest) -> HttpResponse:
     return HttpResponse()
 
 
-def tracked_login(request: HttpRequest) -> HttpResponse:
+def native_login(request: HttpRequest) -> HttpResponse:
     response = login(request)
-    guide["track_session"](request.session["user"], request.session, is_login=True)
+    user_logged_in.send(None, request=request, user=None)
     return response
 
 
-def new_id(request: HttpRequest) -> HttpResponse:
-    user = request.session["user"]
+def native_logout(request: HttpRequest) -> HttpResponse:
+    user_logged_out.send(None, request=request, user=None)
+    del request.session[SESSION_KEY]
+    return HttpResponse()
+
+
+def slow(request: HttpRequest) -> HttpResponse:
+    request.session["count"] += 1
     pass_gate()
-    request.session.cycle_key()
-    guide["track_session"](user, request.session)
+    if "new_id" in request.GET:
+        request.session.cycle_key()
     return HttpResponse()
 
 
 def everywhere(request: HttpRequest) -> HttpResponse:
-    guide["log_out_everywhere"](request.session["user"])
-    return logout(request)
+    guide["client"].execute_command("SESSION", "REVOKEALL", request.session[SESSION_KEY])
+    return HttpResponse()
 
 
-urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout, tracked_login, new_id, everywhere)]
+urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout, native_login, native_logout, slow, everywhere)]
 settings.configure(
     SECRET_KEY="test",
     ALLOWED_HOSTS=["127.0.0.1"],
     ROOT_URLCONF=__name__,
-    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware"],
+    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware", *[f"{__name__}.NativeSession"] * bool(NativeSession)],
     DEBUG_PROPAGATE_EXCEPTIONS=True,
-    **{name: value for name, value in guide.items() if name.isupper()},
+    **{name: value for name, value in guide.items() if name.isupper() and name != "SESSION_KEY"},
 )
-application = get_wsgi_application()
+application = behind_proxy(get_wsgi_application())

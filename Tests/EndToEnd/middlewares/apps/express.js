@@ -1,9 +1,12 @@
-// Express with express-session and connect-redis. See users.py for the paths.
+// Express with express-session and connect-redis. See users.py and recipe.py for the paths.
 const fs = require("fs");
 const { setTimeout: sleep } = require("timers/promises");
 
 const app = require("express")();
-new Function("require", "app", "secret", fs.readFileSync("settings", "utf8"))(require, app, "test");
+app.set("trust proxy", true);
+const settings = `${fs.readFileSync("settings", "utf8")}
+return typeof startNative === "undefined" ? {} : { send, startNative, endNative };`;
+const { send, startNative, endNative } = new Function("require", "app", "secret", settings)(require, app, "test");
 
 const query = (request) => request.url.split("?")[1];
 const reply = (response, text) => (error) => response.status(error ? 500 : 200).send(text);
@@ -32,23 +35,24 @@ app.get("/count", async ({ session }, response) => {
   session.save(reply(response, `${session.user} ${session.count}`));
 });
 app.get("/logout", (request, response) => request.session.destroy(reply(response)));
-app.get("/tracked_login", (request, response, next) => {
+app.get("/native_login", (request, response, next) => {
   request.session.regenerate((error) => {
     if (error) return next(error);
     Object.assign(request.session, { user: query(request), count: 0 });
-    app.locals.trackSession(query(request), request).then(reply(response), next);
+    startNative(request).then(() => request.session.save(reply(response)), next);
   });
 });
-app.get("/new_id", async (request, response, next) => {
-  const { user, count, logouts } = request.session;
+app.get("/native_logout", (request, response, next) => {
+  endNative(request).then(() => Object.assign(request.session, { user: undefined }).save(reply(response)), next);
+});
+app.get("/slow", async (request, response, next) => {
+  const { user, count, holdfast } = request.session;
+  const save = () => Object.assign(request.session, { user, count: count + 1, holdfast }).save(reply(response));
   await passGate();
-  request.session.regenerate((error) => {
-    if (error) return next(error);
-    Object.assign(request.session, { user, count, logouts });
-    app.locals.trackSession(user, request).then(reply(response), next);
-  });
+  if (query(request) !== "new_id") return save();
+  request.session.regenerate((error) => (error ? next(error) : save()));
 });
 app.get("/everywhere", (request, response, next) => {
-  app.locals.logOutEverywhere(request.session.user).then(() => request.session.destroy(reply(response)), next);
+  send("REVOKEALL", request.session.user).then(() => response.end(), next);
 });
 app.listen(Number(process.argv[2]), "127.0.0.1");

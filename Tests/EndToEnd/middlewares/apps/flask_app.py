@@ -1,11 +1,12 @@
-"""Flask with Flask-Session. See users.py for the paths."""
+"""Flask with Flask-Session. See users.py and recipe.py for the paths."""
 # mypy: disable-error-code="import"
 import runpy
 
 from flask import Flask, request, session
-from gate import pass_gate
+from gate import behind_proxy, pass_gate
 
 application = Flask(__name__)
+application.wsgi_app = behind_proxy(application.wsgi_app)  # type: ignore[method-assign]
 settings = runpy.run_path("settings", {"app": application})
 
 
@@ -17,18 +18,18 @@ def form() -> str:
 
 @application.route("/login")
 def login() -> str:
-    session.update(user=request.query_string.decode(), count=0)
+    session.update(_user_id=request.query_string.decode(), count=0)
     application.session_interface.regenerate(session)  # type: ignore[attr-defined]
     return session.get("token", "")
 
 
 @application.route("/count")
 def count() -> tuple[str, int]:
-    if "user" not in session:
+    if "_user_id" not in session:
         return "", 401
     pass_gate()
     session["count"] += 1
-    return f"{session['user']} {session['count']}", 200
+    return f"{session['_user_id']} {session['count']}", 200
 
 
 @application.route("/logout")
@@ -37,22 +38,30 @@ def logout() -> str:
     return ""
 
 
-@application.route("/tracked_login")
-def tracked_login() -> str:
+@application.route("/native_login")
+def native_login() -> str:
     token = application.view_functions["login"]()
-    settings["track_session"](session["user"], session, is_login=True)
+    settings["start_native"]()
     return token
 
 
-@application.route("/new_id")
-def new_id() -> str:
+@application.route("/native_logout")
+def native_logout() -> str:
+    settings["revoke"](session)
+    del session["_user_id"]
+    return ""
+
+
+@application.route("/slow")
+def slow() -> str:
+    session["count"] += 1
     pass_gate()
-    application.session_interface.regenerate(session)  # type: ignore[attr-defined]
-    settings["track_session"](session["user"], session)
+    if "new_id" in request.args:
+        application.session_interface.regenerate(session)  # type: ignore[attr-defined]
     return ""
 
 
 @application.route("/everywhere")
 def everywhere() -> str:
-    settings["log_out_everywhere"](session["user"])
-    return application.view_functions["logout"]()
+    settings["client"].execute_command("SESSION", "REVOKEALL", session["_user_id"])
+    return ""
