@@ -13,9 +13,10 @@ IDLE_SECONDS = 6
 GRACE_SECONDS = 3
 
 
-def apache(site: Deployment) -> contextlib.AbstractContextManager[int]:
+def apache(site: Deployment, edits: dict[str, str] | None = None) -> contextlib.AbstractContextManager[int]:
     text = example("introspection-apache.conf", {
-        "/etc/apache2": str(site.work), "PASSWORD": site.passwords["gateway"], "PASSPHRASE": secrets.token_hex()})
+        "/etc/apache2": str(site.work), "PASSWORD": site.passwords["gateway"], "PASSPHRASE": secrets.token_hex(),
+        **(edits or {})})
     modules = ["mpm_event", *text.partition("# Modules:")[2].splitlines()[0].split()]
     lines = [f"LoadModule {name}_module /usr/lib/apache2/modules/mod_{name}.so" for name in modules]
     lines += ["ServerName localhost", "PidFile apache.pid", "ErrorLog apache.log", "User nobody", "Group nogroup", text]
@@ -25,11 +26,11 @@ def apache(site: Deployment) -> contextlib.AbstractContextManager[int]:
     return running(site.work, 8000, "/usr/sbin/apache2", "-DFOREGROUND", "-d", site.work, "-f", path)
 
 
-def nginx(site: Deployment) -> contextlib.AbstractContextManager[int]:
+def nginx(site: Deployment, edits: dict[str, str] | None = None) -> contextlib.AbstractContextManager[int]:
     site.write("introspection.js", example("introspection.js", {}))
     changes = dict.fromkeys(("/run/", "/etc/nginx/", "/var/lib/nginx/"), f"{site.work}/")
     changes["dXNlcjpwYXNzd29yZA=="] = base64.b64encode(f"gateway:{site.passwords['gateway']}".encode()).decode()
-    return site.nginx(example("introspection-nginx.conf", changes))
+    return site.nginx(example("introspection-nginx.conf", changes | (edits or {})))
 
 
 def try_cache(site: Deployment, outage_status: int) -> None:

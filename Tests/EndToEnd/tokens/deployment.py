@@ -1,5 +1,6 @@
 """Three nodes, a proxy and an application, at the ports of the examples."""
 import contextlib
+import hashlib
 import http.server
 import json
 import os
@@ -135,6 +136,23 @@ class Application(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         subjects: list[str] = self.headers.get_all("Subject" if self.path == "/introspected" else "X-Session-Subject", [])
         self.wfile.write(("login" if self.path == "/login" else ",".join(subjects)).encode("latin-1"))
+
+    def do_POST(self) -> None:
+        """Replies with the digest of the body."""
+        # Apache passes this header on, and waits for the reply.
+        if "Expect" in self.headers:
+            self.wfile.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+        digest = hashlib.sha256(self.rfile.read(int(self.headers.get("Content-Length", 0))))
+        while "Transfer-Encoding" in self.headers:
+            size = int(self.rfile.readline() or b"0", 16)
+            digest.update(self.rfile.read(size + 2)[:size])
+            if not size:
+                break
+        # A proxy closes the connection at a page's limit.
+        with contextlib.suppress(ConnectionError):
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(digest.hexdigest().encode())
 
     def log_message(self, *_: Any) -> None:  # type: ignore[override]
         pass

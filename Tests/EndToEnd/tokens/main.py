@@ -16,9 +16,10 @@ from deployment import Application, Deployment
 from flood import try_flood
 from harness import say
 from origins import try_origins, try_polling
+from uploads import try_uploads
 
 PARTS = {"routes": try_routes, "libraries": try_libraries, "flood": try_flood, "introspection": try_introspection,
-         "origins": try_origins, "polling": try_polling, "browser": try_browser, "expiry": try_expiry}
+         "uploads": try_uploads, "origins": try_origins, "polling": try_polling, "browser": try_browser, "expiry": try_expiry}
 
 
 def main() -> None:
@@ -34,8 +35,8 @@ def main() -> None:
     try:
         site.set_up()
         for part in options.parts:
-            # That part has its own examples.
-            with contextlib.nullcontext(0) if part == "introspection" else site.proxy():
+            # These parts have their own examples.
+            with contextlib.nullcontext(0) if part in ("introspection", "uploads") else site.proxy():
                 PARTS[part](site)
     except BaseException:
         say(f"the logs are in {site.work}")

@@ -9,6 +9,8 @@
 #                  killed and frozen in turn. No user may be logged out.
 #   flood          bad proofs are refused and change nothing, while other clients are served
 #   introspection  the caches of Apache and nginx keep an active user logged in, and no id beyond its end
+#   uploads        nginx, Caddy, Traefik and Apache pass large and streamed bodies, and a page's limit gives 413;
+#                  a check names the method and the URI of its request
 #   origins        in Chromium: CORS, bound logins at sibling hosts, and one that returns from another site
 #   polling        polling lets a session expire, and no browser can mark another request as polling
 #   browser        Chromium binds, refreshes, survives an outage and logs out; copied cookies stop working
@@ -19,5 +21,6 @@
 # Exit codes: 0 all passed, 1 something failed (the logs are kept), 2 wrong arguments.
 
 need apache2-bin caddy chromium libapache2-mod-auth-openidc libnginx-mod-http-js libnss3-tools nginx openssl
+need_conda traefik
 need_pypi 'Authlib>=1.10,<2' 'requests-oauthlib>=2,<3' 'requests-oauth2client>=1.8,<2'
 launch --apart "$@"
