@@ -6,6 +6,7 @@ import signal
 import sys
 import tempfile
 
+from backends import try_backends
 from erasure import try_erasure
 from harness import say
 from visits import connect_networks, try_caddy, try_labels, try_networks, try_pool
@@ -13,7 +14,7 @@ from webhooks import try_webhooks
 from website import Site
 
 PARTS = {"networks": try_networks, "labels": try_labels, "caddy": try_caddy, "pool": try_pool, "webhooks": try_webhooks,
-         "erasure": try_erasure}
+         "backends": try_backends, "erasure": try_erasure}
 
 
 def main() -> None:

@@ -88,12 +88,19 @@ def tokens(session: Object) -> Object:
 
 
 class Backend(BaseHTTPRequestHandler):
+    def origin(self) -> Object:
+        """The phone's address and user agent, for the dashboard and for reports of a theft."""
+        # Only our proxy can connect, and it writes the last entry. The phone can forge the others.
+        address = ",".join(self.headers.get_all("X-Forwarded-For", [])).rpartition(",")[2].strip()
+        agent = self.headers.get("User-Agent", "").encode("latin-1").decode(errors="replace")
+        return {"ip": address or self.client_address[0], "agent": agent or None}
+
     def session(self, aal: int = 1) -> Object:
         scheme, _, token = self.headers.get("Authorization", "").partition(" ")
         # A library with a DPoP key may use that scheme, although the id is a bearer token.
         if scheme.lower() not in ("bearer", "dpop"):
             raise Refusal(401)
-        session = holdfast("sessions/validate", id=token.strip())
+        session = holdfast("sessions/validate", id=token.strip(), **self.origin())
         if session["aal"] < aal:
             raise Refusal(401, f'error="insufficient_user_authentication", acr_values="{aal}"')
         return session
@@ -106,9 +113,10 @@ class Backend(BaseHTTPRequestHandler):
         if not accepts(user, body.get("password")) or code not in (None, "123456"):
             raise Refusal(401)
         options: Object = {"aal": 2, "amr": "pwd otp"} if code else {"aal": 1, "amr": "pwd"}
+        options |= {"device": body.get("device"), "device_id": body.get("deviceId") or None, **self.origin()}
         if "DPoP" in self.headers:
             options["key"] = self.headers["DPoP"]
-        session = holdfast("sessions", subject=user, device=body.get("device"), policy="mobile", refresh=True, **options)
+        session = holdfast("sessions", subject=user, policy="mobile", refresh=True, **options)
         # Again: a change of the password may have ended all sessions before this one existed.
         if not accepts(user, body.get("password")):
             holdfast("sessions/revoke-handle", handle=session["handle"], subject=user, reason="old password")
@@ -140,12 +148,12 @@ class Backend(BaseHTTPRequestHandler):
             case "GET", "/me":
                 return {"user": self.session()["subject"]}
             case "POST", "/refresh":
-                return tokens(holdfast("sessions/refresh", refresh_token=token))
+                return tokens(holdfast("sessions/refresh", refresh_token=token, **self.origin()))
             case "POST", "/step-up":
                 # The code is checked for the user of the id, so the token must be of the same session.
                 if not token.startswith(self.session()["handle"]) or body.get("code") != "123456":
                     raise Refusal(403)
-                return tokens(holdfast("sessions/refresh", refresh_token=token, aal=2, amr="pwd otp"))
+                return tokens(holdfast("sessions/refresh", refresh_token=token, aal=2, amr="pwd otp", **self.origin()))
             case "GET", "/payments":
                 return {"user": self.session(aal=2)["subject"]}
             case "GET", "/devices":

@@ -20,6 +20,7 @@ struct Body: Decodable {
     var password: String?
     var newPassword: String?
     var device: String?
+    var deviceId: String?
     var refreshToken: String?
     var code: String?
     var handle: String?
@@ -79,6 +80,12 @@ let client = HoldfastClient(
 
 var sessions = HoldfastSessionMiddleware<Context>.Configuration()
 sessions.acceptsBearerTokens = true
+sessions.origin = { request, _ in
+    // Only our proxy can connect, and it writes the last entry. The phone can forge the others.
+    let forwarded = request.headers[HTTPField.Name("X-Forwarded-For")!] ?? "127.0.0.1"
+    let address = forwarded.split(whereSeparator: { $0 == "," || $0 == " " }).last
+    return Origin(ip: address.map { String($0) }, agent: request.headers[.userAgent])
+}
 let router = Router(context: Context.self)
 router.add(middleware: HoldfastSessionMiddleware(client: client, configuration: sessions))
 
@@ -90,6 +97,7 @@ router.post("login") { request, context in
     else { throw HTTPError(.unauthorized) }
     var options = SessionOptions()
     (options.policy, options.device) = ("mobile", body.device)
+    options.deviceID = body.deviceId == "" ? nil : body.deviceId
     (options.assurance, options.methods) = body.code == nil ? (1, "pwd") : (2, "pwd otp")
     options.keyProof = request.headers[HTTPField.Name("DPoP")!]
     do {
