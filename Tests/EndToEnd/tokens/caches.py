@@ -27,6 +27,8 @@ def apache(site: Deployment, edits: dict[str, str] | None = None) -> contextlib.
 
 
 def nginx(site: Deployment, edits: dict[str, str] | None = None) -> contextlib.AbstractContextManager[int]:
+    # A killed nginx leaves its socket behind.
+    (site.work / "introspection.sock").unlink(missing_ok=True)
     site.write("introspection.js", example("introspection.js", {}))
     changes = dict.fromkeys(("/run/", "/etc/nginx/", "/var/lib/nginx/"), f"{site.work}/")
     changes["dXNlcjpwYXNzd29yZA=="] = base64.b64encode(f"gateway:{site.passwords['gateway']}".encode()).decode()
