@@ -47,7 +47,7 @@ def both(paths: Paths) -> str:
             raise
         results.append(f"{name}: {cluster.visitors}")
         # This deletes the pods first, while their names still resolve.
-        run("kubectl", "delete", "namespace", "holdfast", "--timeout", "5m", seconds=330)
+        run("kubectl", "delete", "namespace", "holdfast", "--timeout", "9m", seconds=570)
     return f"no request failed, and no logout was undone; {'; '.join(results)}"
 
 
