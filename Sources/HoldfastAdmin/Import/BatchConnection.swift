@@ -33,7 +33,7 @@ struct BatchConnection: Sendable {
 
     /// Connects and logs in to a server.
     init(to url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
-        (name, isSource) = ("the source \(url.address)", true)
+        (name, isSource) = ("the \(tls.side) \(url.address)", true)
         do {
             let context = url.usesTLS ? try tls.context() : nil
             channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -61,7 +61,7 @@ struct BatchConnection: Sendable {
                 !url.usesTLS
                 ? "If the port has TLS, use rediss://"
                 : error.cause == .distrust
-                    ? "--source-ca sets the authority, and --source-name the expected name"
+                    ? "--\(tls.side)-ca sets the authority, and --\(tls.side)-name the name"
                     : tls.advice
             throw ProbeError("\(error). \(advice)")
         }
@@ -144,7 +144,10 @@ struct BatchConnection: Sendable {
         switch error.code {
         case "NOAUTH", "WRONGPASS": "\(error.code); check the user and the password"
         case "NOPERM":
-            "NOPERM; its user needs +@read and +select, and access to all keys of --match"
+            "NOPERM; its user needs +@read and +select, and access to all keys of --match. An "
+                + "export also needs +@write and +@transaction"
+        case "OOM": "OOM; raise its maxmemory"
+        case "MISCONF", "NOREPLICAS", "READONLY": "\(error.code); it accepts no writes now"
         case "DENIED": "DENIED; it is in protected mode, so give it a password"
         case "LOADING", "BUSY", "MASTERDOWN", "CLUSTERDOWN":
             "\(error.code); wait until it serves its keys again"

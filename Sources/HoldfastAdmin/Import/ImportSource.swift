@@ -1,6 +1,6 @@
 // Reads the source of an import: one server, or all masters of a Redis Cluster. After each read it
 // checks that the server is still the same, so no result comes from a source that has lost keys
-// during the run.
+// during the run. The target of an export is reached the same way.
 
 import ClusterStatus
 import HoldfastWire
@@ -25,6 +25,8 @@ final class ImportSource {
     private(set) var hasChanged = false
 
     var isReplica: Bool { shards.contains(where: \.server.isReplica) }
+    var isHoldfast: Bool { shards.contains(where: \.server.isHoldfast) }
+    var evictions: UInt64 { shards.reduce(0) { $0 &+ $1.server.evictions } }
     var shardCount: Int { shards.count }
     /// The latest clock of the servers and of this host.
     var milliseconds: Int64 { shards.map(\.server.milliseconds).reduce(KeyReader.now, max) }
@@ -94,8 +96,8 @@ final class ImportSource {
 
     /// A scan misses a key that moves to a master that it has passed.
     private static let unsettled = ProbeError(
-        "the source is a Redis Cluster whose slots are moving or have no master, so "
-            + "keys could be missed; import after its resharding or failover has ended"
+        "the Redis Cluster has slots that are moving or have no master, so keys could be "
+            + "missed; try again after its resharding or failover has ended"
     )
 
     private func verify(_ index: Int) async throws(ProbeError) {
@@ -132,6 +134,25 @@ final class ImportSource {
         let values = try await shards[shard].reader.read(keys)
         try await verify(shard)
         return (keys, values, page.next)
+    }
+
+    func names(of shard: Int, from cursor: String, matching pattern: String)
+        async throws(ProbeError) -> (keys: Words, next: String)
+    {
+        let page = try await shards[shard].reader.page(from: cursor, matching: pattern)
+        return (page.keys.filter { owner(of: $0) == shard }, page.next)
+    }
+
+    /// Runs the commands for each key at its master. Fails at any error, also in a transaction.
+    func write(_ steps: [(key: [UInt8], commands: [Words])]) async throws(ProbeError) {
+        for (shard, steps) in Dictionary(grouping: steps, by: { owner(of: $0.key) }) {
+            let reader = shards[shard].reader
+            for reply in try await reader.send(steps.flatMap { $0.commands }) {
+                let parts = if case .array(let parts) = reply { parts } else { [reply] }
+                if let error = parts.compactMap(\.asError).first { throw reader.refusal(error) }
+            }
+            try await verify(shard)
+        }
     }
 
     func read(_ keys: Words) async throws(ProbeError) -> [StoredKey] {

@@ -136,7 +136,7 @@ final class ImportTarget {
         }
     }
 
-    private static func parts(of items: [[UInt8]: [UInt8]], _ type: String) -> [Words] {
+    static func parts(of items: [[UInt8]: [UInt8]], _ type: String) -> [Words] {
         guard type != "list" else {
             return [(0..<items.count).compactMap { items[StoredKey.position($0)] }]
         }
@@ -206,6 +206,17 @@ final class ImportTarget {
         let reply = try await send([command])[0]
         if let error = reply.asError { throw refusal(error) }
         return reply
+    }
+
+    /// Returns the result of some reads, if need be from another node.
+    func reading<Value>(_ body: (KeyReader) async throws(ProbeError) -> Value)
+        async throws(ProbeError) -> Value
+    {
+        for attempt in 1..<Self.attempts {
+            if let value = try? await body(reader) { return value }
+            reader = try await Self.connect(cluster, database, application, first: attempt)
+        }
+        return try await body(reader)
     }
 
     private func send(_ commands: [Words]) async throws(ProbeError) -> [RESPValue] {

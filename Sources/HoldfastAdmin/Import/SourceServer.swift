@@ -17,6 +17,7 @@ struct SourceServer {
     private(set) var milliseconds: Int64 = 0
     private(set) var isCluster = false
     private(set) var isReplica = false
+    private(set) var isHoldfast = false
     /// Why the server's keys may be incomplete or outdated.
     private(set) var problem: String?
 
@@ -41,6 +42,7 @@ struct SourceServer {
         }
         isReplica = ["slave", "replica"].contains(info["role"]) || hello.contains("replica")
         isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
+        isHoldfast = info["holdfast_version"] != nil
         flushes = calls("flushall") &+ calls("flushdb")
         evictions = UInt64(clamping: info.number("evicted_keys"))
         connections = UInt64(clamping: info.number("total_connections_received"))

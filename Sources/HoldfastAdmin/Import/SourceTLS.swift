@@ -1,4 +1,4 @@
-// The TLS settings for the source of an import.
+// The TLS settings for the source of an import, or the target of an export.
 
 import HoldfastTLS
 import NIOSSL
@@ -11,7 +11,10 @@ package struct SourceTLS: Sendable {
     /// The name that the source's certificate must have, instead of the host's.
     package var name: String?
 
-    package init() {}
+    /// What messages and options call the server.
+    let side: String
+
+    package init(side: String = "source") { self.side = side }
 
     func context() throws(TLSProblem) -> NIOSSLContext {
         var tls = TLSConfiguration.makeClientConfiguration()
@@ -26,7 +29,9 @@ package struct SourceTLS: Sendable {
             tls.privateKey = .privateKey(try PEMText(file: key ?? certificate).privateKey())
         }
         guard let context = try? NIOSSLContext(configuration: tls) else {
-            throw TLSProblem("cannot set up TLS; check that --source-key belongs to --source-cert")
+            throw TLSProblem(
+                "cannot set up TLS; check that --\(side)-key belongs to --\(side)-cert"
+            )
         }
         return context
     }
@@ -35,7 +40,7 @@ package struct SourceTLS: Sendable {
     /// after the handshake, and its alert may be lost when it resets the connection.
     var advice: String {
         certificate == nil
-            ? "Redis demands a client certificate by default: give --source-cert and --source-key"
-            : "Check that the source trusts the certificate of --source-cert"
+            ? "Redis demands a client certificate by default: give --\(side)-cert and --\(side)-key"
+            : "Check that the \(side) trusts the certificate of --\(side)-cert"
     }
 }

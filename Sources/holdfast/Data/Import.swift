@@ -133,23 +133,11 @@ struct ImportCommand: AsyncParsableCommand {
     /// Scripts of earlier releases read a position from this text.
     private static let resumeAdvice = "run the command again, with or without --resume 0"
 
-    /// The cluster's keys replace the login of `$HOLDFAST_USER`, but not its application.
-    private func application(in known: KnownCluster) async -> String? {
-        guard application == nil, cluster.login.user == nil, let name = cluster.login.name,
-            known.encryption.login.hasKeys
-        else { return application }
-        do {
-            return try await Users(of: known).list().first { $0.name == name }?.application
-        } catch {
-            fail(.unavailable("cannot find the application of '\(name)': \(error)"))
-        }
-    }
-
     func run() async throws {
         var url = url
         if let sourcePasswordFile { url?.use(password: readPassword(sourcePasswordFile)) }
         let known = await cluster.discover()
-        let chosen = await application(in: known)
+        let chosen = await cluster.application(application, in: known)
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         let signalHandler = Task {
             for await signal in signals {
@@ -241,6 +229,21 @@ struct ImportCommand: AsyncParsableCommand {
         }
         if list == nil, report.counts.keys.contains(where: \.isProblem) {
             printOutput("--list FILE writes the names of these keys to a file.")
+        }
+    }
+}
+
+extension ClusterOptions {
+    /// Returns the application whose keys are meant. The cluster's keys replace the login of
+    /// `$HOLDFAST_USER`, but not its application.
+    func application(_ chosen: String?, in known: KnownCluster) async -> String? {
+        guard chosen == nil, login.user == nil, let name = login.name,
+            known.encryption.login.hasKeys
+        else { return chosen }
+        do {
+            return try await Users(of: known).list().first { $0.name == name }?.application
+        } catch {
+            fail(.unavailable("cannot find the application of '\(name)': \(error)"))
         }
     }
 }

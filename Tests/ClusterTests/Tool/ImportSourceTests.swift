@@ -1,4 +1,4 @@
-// Runs `holdfast import` against real Redis servers that fail, and follows its advice.
+// Runs `holdfast import` and `export` against real Redis servers that fail, and follows the advice.
 
 import Foundation
 import TestConditions
@@ -408,6 +408,38 @@ struct ImportSourceTests {
                 "give --source-cert"
             )
             withExtendedLifetime(redis) {}
+        }
+    }
+}
+
+@Suite("An export", .realTime, .needs("redis-server"))
+struct ExportTests {
+    @Test("makes the matching keys equal, and changes nothing unasked")
+    func replacing() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            func export(_ line: String, _ code: Int32, _ text: String) throws {
+                let result = try cluster.holdfast(
+                    ["export", "--config", cluster.configurationPath] + words(line)
+                )
+                #expect(result.code == code && result.text.contains(text), "\(line): \(result)")
+                #expect(!result.text.contains("s:out"))
+            }
+            try ask(here, "SET s:a 1 EX 900; HSET s:h f 1; SADD s:s m; RPUSH s:l 1 2; SET other 1")
+            try ask(redis.port, "MSET s:out 1 s:h old queue 1")
+            try export("\(redis.url) --match s:*", 1, "--replace")
+            try export("\(redis.url) --replace --database 1", 1, "has no such keys")
+            try export("redis://127.0.0.1:\(here) --replace", 1, "is Holdfast")
+            let line = "\(redis.url) --match s:* --replace"
+            try export(line + " --dry-run", 0, "4 keys would be copied, and 1 would be deleted")
+            #expect(try ask(redis.port, "DBSIZE") == ":3")
+            try ask(redis.port, "CONFIG SET maxmemory 1")
+            try export(line, 69, "again with --replace")
+            try ask(redis.port, "CONFIG SET maxmemory 0")
+            for _ in 0..<2 { try export(line + " --json", 0, #""copied":4"#) }
+            #expect(try ask(redis.port, "EXISTS s:out other; GET queue; LLEN s:l") == ":0 1 :2")
+            #expect(try ask(redis.port, "PEXPIRETIME s:a") == ask(here, "PEXPIRETIME s:a"))
+            try cluster.importing("\(redis.url) --match s:* --compare", 0, "4 keys are equal")
         }
     }
 }
