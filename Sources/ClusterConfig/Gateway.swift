@@ -37,6 +37,20 @@ package struct Gateway: Hashable, Sendable {
         configuredAttributes ?? "Path=/; Secure; HttpOnly; SameSite=Lax"
     }
 
+    /// Returns the attributes for one session. A cookie that outlasts the browser must also outlast
+    /// its session: no later reply may come in time to renew it.
+    package func cookieAttributes(isRemembered: Bool, secondsLeft: Int) -> String {
+        func age(_ part: Substring) -> Int? {
+            let text = part.lowercased().filter { $0 != " " }
+            return text.hasPrefix("max-age=") ? Int(text.dropFirst("max-age=".count)) : nil
+        }
+        let parts = cookieAttributes.split(separator: ";")
+        let configured = parts.compactMap(age).last
+        guard isRemembered || configured != nil else { return cookieAttributes }
+        return parts.filter { age($0) == nil }.joined(separator: ";")
+            + "; Max-Age=\(max(configured ?? 1, secondsLeft))"
+    }
+
     /// Whether new ids are sent with attributes that may differ from the application's.
     package var mayDuplicateCookie: Bool {
         (rotates || bindsCookies) && configuredAttributes == nil && !isForOneHost

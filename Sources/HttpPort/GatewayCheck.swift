@@ -20,6 +20,9 @@ import NodeBasics
 import RaftCore
 
 final class GatewayCheck: Sendable {
+    /// The field by which an application says that the cookie outlasts the browser.
+    private static let rememberField = "remember-me"
+
     private let observed: any NodeReports
     private let exchange: HttpExchange
     private let start = MonotonicClock.now()
@@ -65,42 +68,44 @@ final class GatewayCheck: Sendable {
         var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
         arguments += request.clientOptions(behind: settings)
         if !request.isUse { arguments += Array.words("NOTOUCH") }
+        // A rotation is a use. Only a cookie can be replaced from here.
+        let mayRotate = settings.rotates && !isBearer && request.isUse && request.isPlainView
+        if mayRotate { arguments += Array.words("GET", Self.rememberField) }
         observed.client.call(arguments, within: .milliseconds(wait), for: exchange, as: sender) {
             [self] result in
-            let (reply, isRotationDue) = judge(result, requiring: level, isBearer: isBearer)
+            let (reply, session) = judge(result, requiring: level, isBearer: isBearer)
             let elapsed = Int(MonotonicClock.now().milliseconds(since: start))
             // Rotate only if at least half of the time for the check is left. Otherwise a later
-            // request does it. A rotation is a use.
-            guard isRotationDue, settings.rotates, request.isUse, elapsed < wait / 2 else {
+            // request does it.
+            guard mayRotate, let session, session["rotate"] != nil, elapsed < wait / 2 else {
                 return exchange.answerCheck(reply)
             }
-            rotate(id, in: reply, within: .milliseconds(wait - elapsed))
+            rotate(id, of: session, in: reply, within: .milliseconds(wait - elapsed))
         }
     }
 
-    /// Returns the reply for the result of a validation, and whether a new id is due.
+    /// Returns the reply for the result of a validation, and the session if it is admitted.
     private func judge(
         _ result: Result<RESPValue, ProbeError>,
         requiring level: UInt64,
         isBearer: Bool
-    ) -> (HttpReply, Bool) {
+    ) -> (HttpReply, ReplyFields?) {
         let session: ReplyFields
         switch result {
-        case .failure(let error): return (Self.unavailable("\(error)"), false)
-        case .success(.error(let text)): return (Self.unavailable(text), false)
+        case .failure(let error): return (Self.unavailable("\(error)"), nil)
+        case .success(.error(let text)): return (Self.unavailable(text), nil)
         case .success(let value): session = ReplyFields(value)
         }
         let status = session.text("status") ?? "unknown"
         guard status == "valid" else {
-            if session["refresh"] != nil, let skippedRefresh { return (skippedRefresh, false) }
+            if session["refresh"] != nil, let skippedRefresh { return (skippedRefresh, nil) }
             let reason = isBearer && session["refresh"] != nil ? "expired; refresh it" : status
-            return (Self.refusal(.unauthorized, reason, isBearer ? "invalid_token" : nil), false)
+            return (Self.refusal(.unauthorized, reason, isBearer ? "invalid_token" : nil), nil)
         }
         guard session.number("aal") ?? 0 >= level else {
-            return (stepUp(to: level, isBearer: isBearer), false)
+            return (stepUp(to: level, isBearer: isBearer), nil)
         }
-        // Only a cookie can be replaced from here.
-        return (Self.reply(.ok, status, session), !isBearer && session["rotate"] != nil)
+        return (Self.reply(.ok, status, session), session)
     }
 
     private func stepUp(to level: UInt64, isBearer: Bool) -> HttpReply {
@@ -147,13 +152,22 @@ final class GatewayCheck: Sendable {
 
     /// Sends `reply` with a new id as cookie. If that is lost, the browser keeps its old id: that
     /// stays valid as long as the policy allows, and the next request gets the same new one.
-    private func rotate(_ id: ArraySlice<UInt8>, in reply: HttpReply, within limit: Duration) {
+    private func rotate(
+        _ id: ArraySlice<UInt8>,
+        of session: ReplyFields,
+        in reply: HttpReply,
+        within limit: Duration
+    ) {
+        let end = Int64(clamping: session.number("expires-at") ?? 0)
+        let attributes = settings.cookieAttributes(
+            isRemembered: ReplyFields(session["fields"] ?? .null).text(Self.rememberField) == "1",
+            secondsLeft: Int((end - observed.agreedMilliseconds) / 1_000) + 1
+        )
         let arguments = Array.words("SESSION", "ROTATE") + [Array(id)] + Array.words("GRACE", "600")
         observed.client.call(arguments, within: limit, for: exchange, as: sender) { [self] result in
             var reply = reply
             if case .success(let value) = result, let newID = ReplyFields(value).text("id") {
-                let cookie = "\(settings.cookie)=\(newID); \(settings.cookieAttributes)"
-                reply.headers.append(("Set-Cookie", cookie))
+                reply.headers.append(("Set-Cookie", "\(settings.cookie)=\(newID); \(attributes)"))
             }
             exchange.answerCheck(reply)
         }

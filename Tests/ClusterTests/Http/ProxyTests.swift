@@ -139,6 +139,18 @@ struct ProxyTests {
                 return text.contains("Set-Cookie: __Host-session=")
             }
             #expect(text.contains("\r\nCache-Control: private"), "\(text)")
+            #expect(!text.contains("Max-Age"), "\(text)")
+            let (login, remembered) = try await logIn(policy: "quick")
+            let node = try RawClient(port: cluster.port(of: "n1"))
+            node.send(command: ["SESSION", "SET", login.token.rawValue, "remember-me", "1"])
+            #expect(node.line() == ":2")
+            try await cluster.wait {
+                let link = try await verdict(proxy, "/callback?code=1", [remembered]).text
+                #expect(!link.contains("Set-Cookie"), "\(link)")
+                text = try await verdict(proxy, "/", [remembered]).text
+                return text.contains("Set-Cookie: __Host-session=")
+            }
+            #expect(text.contains("; Max-Age=43"), "\(text)")
         }
 
         func checkFailures(_ proxies: [Proxy]) async throws {
