@@ -12,6 +12,7 @@
 // It believes everybody who they say they are: put your own check of passwords into `logIn`.
 
 import Configuration
+import HTTPTypes
 import HoldfastClient
 import HoldfastHummingbird
 import Hummingbird
@@ -22,6 +23,7 @@ typealias Context = HoldfastContext<String>
 struct Login: Codable {
     var user: String
     var device: String?
+    var deviceId: String?
 }
 
 struct Device: ResponseCodable {
@@ -47,6 +49,12 @@ var cookies = HoldfastSessionMiddleware<Context>.Configuration()
 // On a real host there is TLS, and these two lines go.
 cookies.isSecure = false
 cookies.cookieName = "session"
+cookies.origin = { request, _ in
+    // Only our proxy can connect, and it writes the last entry. The browser can forge the others.
+    let forwarded = request.headers[HTTPField.Name("X-Forwarded-For")!] ?? "127.0.0.1"
+    let address = forwarded.split(whereSeparator: { $0 == "," || $0 == " " }).last
+    return Origin(ip: address.map { String($0) }, agent: request.headers[.userAgent])
+}
 
 let router = Router(context: Context.self)
 router.add(middleware: HoldfastSessionMiddleware(client: client, configuration: cookies))
@@ -55,6 +63,7 @@ router.post("login") { request, context in
     let login = try await request.decode(as: Login.self, context: context)
     var options = SessionOptions()
     options.device = login.device
+    options.deviceID = login.deviceId == "" ? nil : login.deviceId
     try await context.session.logIn(as: login.user, options)
     return HTTPResponse.Status.noContent
 }
