@@ -97,4 +97,11 @@ extension ClusterLevel {
     package static var batchedUses: Self { sixth }
     /// A user remembers the passwords that were replaced.
     package static var replacedPasswords: Self { sixth }
+    /// A request that asks for more than an earlier one is not answered as its repeat.
+    package static var strictRepeats: Self { sixth }
+    /// A logout can choose a subject's sessions by a field.
+    package static var logoutsByField: Self { sixth }
+    package static var supportRole: Self { sixth }
+    /// Rare events outlast the routine ones. A first device beside a live session is one of them.
+    package static var rareEvents: Self { sixth }
 }

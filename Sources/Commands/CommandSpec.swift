@@ -62,6 +62,8 @@ package struct CommandRow: Sendable {
         package static var servesGateway: Traits { Traits(rawValue: 16) }
         /// It may leave no receipt, or be logged twice. So a proxy pipelines nothing with it.
         package static var goesAlone: Traits { Traits(rawValue: 32) }
+        /// It finds or ends sessions, and reveals no id or field: the role `support` may send it.
+        package static var servesSupport: Traits { Traits(rawValue: 64) }
     }
 
     package private(set) var traits: Traits = []

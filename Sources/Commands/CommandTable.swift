@@ -96,12 +96,12 @@ package enum CommandTable {
     /// `CommandSpec.number`.
     package static let names = rows.map { $0.row.syntax.path.joined(separator: "|") }
 
-    /// Returns who may send a subcommand of SESSION, given in lower case.
-    package static func access(ofSessionCommand name: String) -> Access {
+    /// Returns the row of a subcommand of SESSION, given in lower case.
+    package static func row(ofSessionCommand name: String) -> CommandRow {
         guard let row = session.first(where: { $0.syntax.path == ["session", name] }) else {
             preconditionFailure("no such command")
         }
-        return row.access
+        return row
     }
 
     /// Creates the commands whose names continue `path`.

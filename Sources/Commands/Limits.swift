@@ -29,6 +29,7 @@ package struct RequestBounds: Sendable {
     package static let rememberSecondsMin = Int64(Limits.tombstoneFloor.count / 1_000)
     /// The default number of sessions, or of events per group, in one reply.
     package static let pageDefault = 100
+    static let eventsMax = Limits.eventsPerRead
     /// The sessions of a subject with more are listed on another thread. Each takes a microsecond.
     static let listedInTurnMax = 256
     /// Maximum lease of a lock: ten minutes, enough for the work of any one request.

@@ -82,6 +82,11 @@ extension Refusal {
                 "CONFLICT another refresh has just replaced this token; use its new token or, "
                     + "if that was lost, retry after the grace period"
             )
+        case .idJustReplaced:
+            .error(
+                "CONFLICT another request has replaced this id with a grace period, so copies of "
+                    + "it may have the new id too; rotate that one with GRACE 0"
+            )
         case .unconfirmed: RESPValue(.unconfirmed)
         case .pairPending(let time):
             .map([.init("status", .text("pending")), .init("issued-at", .time(time))])

@@ -117,8 +117,8 @@ struct ApiRoutes {
         arguments: @escaping @Sendable () throws(Problem) -> [[UInt8]],
         body: @escaping @Sendable (RESPValue) throws(Problem) -> [UInt8]
     ) {
-        HttpLogin(node.client).check(request, access, from: source, on: exchange.loop) {
-            decision in
+        let login = HttpLogin(node.client, servesSupport: endpoint?.servesSupport == true)
+        login.check(request, access, from: source, on: exchange.loop) { decision in
             let sender: HttpSender
             switch decision {
             case .refused(let refusal): return refuse(Problem(refusal))

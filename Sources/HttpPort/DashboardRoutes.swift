@@ -37,6 +37,8 @@ enum Page: String, CaseIterable {
         }
     }
 
+    fileprivate var servesSupport: Bool { hasBody || self == .dashboard || self == .viewer }
+
     /// Whether it takes a POST, whose body is a subject or a handle.
     fileprivate var hasBody: Bool { rawValue.hasPrefix("/sessions/") }
 }
@@ -68,9 +70,11 @@ struct DashboardRoutes {
         guard let body = page.hasBody ? String(validating: request.body, as: UTF8.self) : "" else {
             return HttpReply(.badRequest, "the body is not UTF-8\n")
         }
-        return switch await HttpLogin(observed.client).check(request, page.access) {
+        let before = request.parameters("before").first.map { String(decoding: $0, as: UTF8.self) }
+        let login = HttpLogin(observed.client, servesSupport: page.servesSupport)
+        return switch await login.check(request, page.access) {
         case .refused(let reply): reply
-        case .accepted(let sender): await serve(page, body, at: observed, to: sender)
+        case .accepted(let sender): await serve(page, body, before, at: observed, to: sender)
         }
     }
 
@@ -90,17 +94,18 @@ struct DashboardRoutes {
     private func serve(
         _ page: Page,
         _ body: String,
+        _ cursor: String?,
         at observed: any NodeReports,
         to sender: HttpSender
     ) async -> HttpReply {
         func read(_ arguments: String...) async -> HttpReply {
             await run(arguments, at: observed, as: sender, isWrite: false)
         }
+        let isSupport = sender.user?.role == .support
         func end(by command: String) async -> HttpReply {
             let name = sender.name.map { String(decoding: $0, as: UTF8.self) } ?? "dashboard"
-            let arguments = [
-                "SESSION", command, body, "REASON", "ended by an operator", "BY", name,
-            ]
+            let reason = isSupport ? "ended by support" : "ended by an operator"
+            let arguments = ["SESSION", command, body, "REASON", reason, "BY", name]
             return await run(arguments, at: observed, as: sender, isWrite: true)
         }
         return switch page {
@@ -110,14 +115,27 @@ struct DashboardRoutes {
         case .status: json(observed.statusJSON())
         case .cluster: json(await observed.clusterJSON())
         case .viewer:
-            json(observed.viewerJSON(isOperator: sender.user?.role.allows(.admin) != false))
+            json(
+                observed.viewerJSON(isOperator: sender.user?.role.allows(.admin) != false) + [
+                    "supports": isSupport
+                        ? .text(observed.client.users.applications.name(of: sender.application))
+                        : .null
+                ]
+            )
         case .history: json(await observed.historyJSON())
         case .policies: await read("HOLDFAST", "POLICY", "LIST")
         case .applications: await read("HOLDFAST", "APPS", "LIST")
         case .rules: await read("HOLDFAST", "SESSION-KEYS", "LIST")
         case .events: HttpReply(await observed.recentEvents(), type: "application/json")
         case .listSessions: await read("SESSION", "LIST", body)
-        case .sessionHistory: await read("SESSION", "HISTORY", body)
+        case .sessionHistory:
+            await run(
+                ["SESSION", "HISTORY", body, "COUNT", "1000"]
+                    + (cursor.map { ["BEFORE", $0] } ?? []),
+                at: observed,
+                as: sender,
+                isWrite: false
+            )
         case .endSession: await end(by: "REVOKE")
         case .endSessions: await end(by: "REVOKEALL")
         }

@@ -38,8 +38,11 @@ package struct HttpLogin: Sendable {
     static let challengeHeader = ("WWW-Authenticate", "Basic realm=\"Holdfast\", charset=\"UTF-8\"")
 
     private let node: any NodeCalls
+    private let servesSupport: Bool
 
-    init(_ node: any NodeCalls) { self.node = node }
+    init(_ node: any NodeCalls, servesSupport: Bool = false) {
+        (self.node, self.servesSupport) = (node, servesSupport)
+    }
 
     /// Decides whether the sender of `request` has `access`.
     func check(_ request: HttpRequest, _ access: Access) async -> Decision {
@@ -124,7 +127,8 @@ package struct HttpLogin: Sendable {
         by policy: AccessPolicy
     ) -> Decision {
         var sender = sender
-        var denial = policy.denial(of: Demand(access), for: sender.principal)
+        let demand = Demand(access, servesSupport: servesSupport)
+        var denial = policy.denial(of: demand, for: sender.principal)
         if denial == nil, let name = application {
             let id = node.users.applications.id(named: name.utf8)
             denial = policy.denial(ofEntering: id, from: sender.application, for: sender.principal)

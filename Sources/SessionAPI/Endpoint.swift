@@ -30,6 +30,7 @@ package final class Endpoint: Sendable {
     let reply: Reply
     /// Who may send the command.
     package let access: Access
+    package let servesSupport: Bool
     /// A first option of the command that fewer users may send.
     private let restricted: (keyword: String, access: Access)?
     let keyUse: Member.KeyUse?
@@ -49,7 +50,8 @@ package final class Endpoint: Sendable {
         )
         let words = command.split(separator: " ")
         self.command = [Array("SESSION".utf8)] + words.map { Array($0.utf8) }
-        access = CommandTable.access(ofSessionCommand: String(words[0]))
+        let row = CommandTable.row(ofSessionCommand: String(words[0]))
+        (access, servesSupport) = (row.access, row.traits.contains(.servesSupport))
         keyUse =
             members.lazy.compactMap { if case .key(let use) = $0.kind { use } else { nil } }.first
     }

@@ -170,9 +170,18 @@ extension Endpoint {
             "sessions/revoke-all",
             "revokeAllSessions",
             "revokeall",
-            "Ends all sessions of a subject.",
+            "Ends all sessions of a subject, or those with a field.",
             [
                 .subject,
+                Member(
+                    "where",
+                    as: "WHERE",
+                    .object([
+                        Member("name", .label, "The field's name."),
+                        Member("value", .bytes(nil), "Its exact value."),
+                    ]),
+                    "Ends only the sessions with this field, and keeps the trust in their devices."
+                ),
                 Member("except", as: "EXCEPT", .handle, "The handle of a session to keep."),
                 .reason, .by,
             ],
@@ -201,6 +210,7 @@ extension Endpoint {
             "Returns the newest events of a subject.",
             [
                 .subject,
+                Member("before", as: "BEFORE", .text(nil), "The cursor of the previous reply."),
                 Member(
                     "count",
                     as: "COUNT",

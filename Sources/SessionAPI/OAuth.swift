@@ -14,7 +14,7 @@ package enum OAuthEndpoint: String, CaseIterable, Sendable {
     static let claims = ["scope", "client_id", "aud"]
 
     package var access: Access {
-        CommandTable.access(ofSessionCommand: self == .introspect ? "validate" : "revoke")
+        CommandTable.row(ofSessionCommand: self == .introspect ? "validate" : "revoke").access
     }
 
     /// Returns the command for a form. As OAuth demands, unknown parameters are ignored.

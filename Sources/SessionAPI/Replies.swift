@@ -61,6 +61,7 @@ extension Endpoint.Reply {
                         Member("policy", .text(nil), "Empty for the policy 'default'."),
                         .optional("last_ip", .bytes(nil), "With places: the latest one's address."),
                         .optional("last_place", .bytes(nil), "With places: its label."),
+                        .optional("places", .text(nil), "Since the login: moved or two-places."),
                     ]
                 ),
                 "Oldest first."
@@ -81,7 +82,14 @@ extension Endpoint.Reply {
         ]
     )
 
-    static let history = map("History", [Member("events", eventList, "Newest first.")])
+    static let history = map(
+        "History",
+        [
+            Member("events", eventList, "Newest first."),
+            .optional("cursor", .text(nil), "Present if there may be older events."),
+            .optional("since", .integer(nil), "Present if events before this time were dropped."),
+        ]
+    )
 
     private static let eventList = Member.Kind.list(
         "Event",

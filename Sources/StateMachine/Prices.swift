@@ -93,7 +93,8 @@ extension StateMachine {
             let count =
                 state?.list(revoke.subject, in: revoke.application).count
                 ?? Limits.sessionsPerSubject
-            return request + Price(steps: count * stepsPerSession)
+            let search = revoke.condition == nil ? 0 : Limits.fields * RevokeSubject.stepsPerField
+            return request + Price(steps: count * (stepsPerSession + search))
         case .forget(let forget):
             let count =
                 state?.sessionCount(of: forget.subject, in: forget.application)
@@ -101,7 +102,7 @@ extension StateMachine {
             let chunks = state?.events.chunksToErase(for: forget.subject, in: forget.application)
                 .count
             let erasure = EventLog.steps(
-                changing: 1 + (chunks ?? Limits.eventLogBytes / Limits.eventChunkBytes)
+                changing: 1 + (chunks ?? EventLog.bytesMax / Limits.eventChunkBytes)
             )
             return request + Price(steps: 2 * count * stepsPerSession + erasure)
         case .endApplication:
@@ -241,6 +242,7 @@ extension Command {
                 + (rotate.methods?.count ?? 0)
         case .setFields(let set): set.fields.byteCount
         case .changeSubject(let change): change.fields.byteCount
+        case .revokeAll(let revoke): revoke.condition.map { [$0].byteCount } ?? 0
         default: 0
         }
     }

@@ -2,7 +2,7 @@
 // latest timestamp applied from the log.
 
 package import Bytes
-import Keyspace
+package import Keyspace
 
 extension StateMachine {
     /// Returns a live session by its handle, for callers that need no secret; `nil` if there is
@@ -49,9 +49,16 @@ extension StateMachine {
     package func history(
         of subject: ArraySlice<UInt8>,
         in application: ApplicationID = .default,
+        before end: EventID? = nil,
         limit: Int
     ) -> [SessionEvent] {
-        events.newest(min(limit, Limits.eventsPerRead), of: subject, in: application)
+        events.newest(min(limit, Limits.eventsPerRead), of: subject, in: application, before: end)
+    }
+
+    /// The time from which all events are kept; `nil` if none was ever dropped.
+    package var allEventsSince: MachineTime? {
+        guard events.lastDroppedID != .zero else { return nil }
+        return events.chunks.dropFirst(events.thinnedCount).first?.firstTime ?? time
     }
 
     /// Returns the newest events of some kinds, newest first.

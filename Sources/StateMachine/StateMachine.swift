@@ -91,6 +91,7 @@ package struct StateMachine: Sendable {
             for table in receipts.indices { receipts[table].advance(from: time, to: stamp) }
             time = stamp
         }
+        events.keepsRareEvents = level.has(.rareEvents)
         events.startNumbering(forEntryAt: index)
         if level.has(.histories) { events.expire(at: time) }
         let commands = min(max(commandCount, 0), Limits.commandsPerEntry)

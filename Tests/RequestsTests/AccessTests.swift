@@ -13,8 +13,8 @@ import Testing
 @Suite("Access")
 struct AccessTests {
     private static let callers = [
-        "remote", "local", "named", "check", "app", "shop", "monitor", "operator", "keys",
-        "ex-node",
+        "remote", "local", "named", "check", "app", "shop", "support", "monitor", "operator",
+        "keys", "ex-node",
     ]
     private static let situations = [
         (NodeStage.member, "first keyless open protected users apps"),
@@ -28,6 +28,7 @@ struct AccessTests {
         SESSION VALIDATE id,SESSION VALIDATE malformed,SESSION RENEW id,SESSION ROTATE id,\
         SESSION REFRESH token,SESSION REVOKE id,SESSION GET id,SESSION SET id a 1,\
         SESSION UNSET id a,SESSION TAKE id a,SESSION LOCK id 1,SESSION UNLOCK id 1,\
+        SESSION REVOKEALL a,SESSION REVOKEALL a WHERE a 1,\
         SESSION CHALLENGE id,SESSION ALIVE handle,SESSION ALIVE TOUCH handle,SESSION EVENTS *,\
         HELLO 3,HELLO 3 AUTH a b,HELLO 3 APP shop,AUTH a b,AUTH \(NodeNames.user) b,\
         CLIENT SETINFO lib-name a,CLIENT NO-EVICT ON,CLIENT NO-TOUCH ON,\

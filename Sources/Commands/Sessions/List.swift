@@ -17,7 +17,7 @@ extension CommandTable {
             .sessions,
             .subject,
             RequestReader.list
-        )
+        ).with(.servesSupport)
     ]
 }
 
@@ -78,6 +78,9 @@ extension StateMachine {
         if let (label, ip) = lastPlace(of: session) {
             pairs.append(.init("last-ip", .bulk(session.detached(ip))))
             pairs.append(.init("last-place", .bulk(session.detached(label))))
+            if let alert = session.placeAlert(since: session.loggedInAt) {
+                pairs.append(.init("places", .text(alert == .moved ? "moved" : "two-places")))
+            }
         }
         return .map(pairs)
     }

@@ -15,15 +15,18 @@ extension CommandTable {
             .session,
             RequestReader.revoke,
             absent: .integer(0)
-        ).with(.servesGateway),
+        ).with([.servesGateway, .servesSupport]),
         .init(
-            "SESSION REVOKEALL subject [EXCEPT <id|handle|token>] [REASON text] [BY actor]",
-            "Ends all sessions of a subject.",
+            """
+            SESSION REVOKEALL subject [WHERE field value] [EXCEPT <id|handle|token>] \
+            [REASON text] [BY actor]
+            """,
+            "Ends all sessions of a subject, or those with a field.",
             .app,
             .sessions,
             .subject,
             RequestReader.revokeAll
-        ),
+        ).with(.servesSupport),
     ]
 }
 
@@ -60,6 +63,18 @@ extension RequestReader {
         var option = OptionCursor(frame, from: 3)
         while option.next() {
             switch option.keyword {
+            case "WHERE":
+                // Keeping only the last of two conditions would end too many sessions.
+                guard revoke.condition == nil else { throw ErrorReply("ERR give WHERE only once") }
+                let index = try option.value(count: 2)
+                let field = SessionField(
+                    name: try label(frame, index),
+                    value: frame.bytes(index + 1)[...]
+                )
+                guard field.value.count <= RequestBounds.sessionBytesMax else {
+                    throw ErrorReply("ERR the value after WHERE is larger than a session")
+                }
+                revoke.condition = field
             case "EXCEPT": revoke.except = try handle(frame, option.value())
             default: try read(&option, into: &revoke.note)
             }

@@ -212,7 +212,9 @@ extension SessionInfo {
             policy: try map.text("policy"),
             methods: map.has("amr") ? try map.text("amr") : "",
             lastIP: map.has("last-ip") ? try map.text("last-ip") : nil,
-            lastPlace: map.has("last-place") ? try map.text("last-place") : nil
+            lastPlace: map.has("last-place") ? try map.text("last-place") : nil,
+            placeAlert: map.has("places")
+                ? ValidSession.PlaceAlert(rawValue: try map.text("places")) : nil
         )
     }
 }

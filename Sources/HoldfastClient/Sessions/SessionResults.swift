@@ -178,6 +178,8 @@ public struct SessionInfo: Hashable, Sendable {
     /// The label of the latest place; empty if it has none, and `nil` without
     /// ``Policy/tracksPlaces``.
     public var lastPlace: String?
+    /// As ``ValidSession/placeAlert``.
+    public var placeAlert: ValidSession.PlaceAlert?
 }
 
 /// The fields of a session to return.

@@ -206,7 +206,45 @@ public struct Sessions: Sendable {
         by actor: String? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Int {
+        try await revokeAll(subject, [], kept, reason, actor, deadline)
+    }
+
+    /// Permanently ends those sessions of a subject in which a field has a value, such as the `sid`
+    /// of an identity provider. The devices stay trusted. Needs cluster level 6.
+    ///
+    /// - Parameters:
+    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
+    ///   - field: The field's name.
+    ///   - value: Its exact value, as UTF-8.
+    ///   - kept: The session that remains.
+    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
+    ///   - actor: Who ends them; at most 256 bytes.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The number of sessions that the final attempt ended.
+    /// - Throws: ``HoldfastError``, as ``revokeAll(of:except:reason:by:deadline:)`` does.
+    @discardableResult
+    public func revokeAll(
+        of subject: String,
+        where field: String,
+        is value: String,
+        except kept: SessionHandle? = nil,
+        reason: String? = nil,
+        by actor: String? = nil,
+        deadline: Duration? = nil
+    ) async throws(HoldfastError) -> Int {
+        try await revokeAll(subject, ["WHERE", field, value], kept, reason, actor, deadline)
+    }
+
+    private func revokeAll(
+        _ subject: String,
+        _ condition: [String],
+        _ kept: SessionHandle?,
+        _ reason: String?,
+        _ actor: String?,
+        _ deadline: Duration?
+    ) async throws(HoldfastError) -> Int {
         var arguments = Arguments("SESSION", "REVOKEALL", try validatedSubject(subject))
+        for word in condition { arguments.add(word) }
         arguments.addOption("EXCEPT", kept?.rawValue)
         arguments.addOption("REASON", reason)
         arguments.addOption("BY", actor)

@@ -34,7 +34,7 @@ function showReports() {
 
 /** Empties the lists about people, who may have been forgotten since. */
 function dropPersonalData(reason) {
-  if (!viewer.isOperator) return;
+  if (!viewer.isOperator && !viewer.supports) return;
   dropEvents(reason);
   clearSubject();
   if (listedOwner !== null) showOutcome(`Unknown: ${reason}.`);
@@ -55,10 +55,18 @@ function showNoContact(error) {
 }
 
 /** Offers only what the role allows. */
-function showRole(isOperator) {
-  byId("find").hidden = byId("events-kind").hidden = !isOperator;
-  if (isOperator) return;
-  for (const id of ["suspicious-note", "find-note", "events-note"]) setText(id, "Only for the role 'operator'.");
+function showRole({ isOperator, supports }) {
+  byId("find").hidden = !isOperator && !supports;
+  byId("events-kind").hidden = !isOperator;
+  byId("tabs").hidden = Boolean(supports);
+  if (supports) {
+    applicationNames = [supports];
+    offerApplications(supports);
+    showVerdict("", supports === defaultApplication ? "Support" : `Support for ${supports}`, []);
+  } else if (!isOperator) {
+    for (const id of ["suspicious-note", "events-note"]) setText(id, "Only for the role 'operator'.");
+    setText("find-note", "Only for the roles 'operator' and 'support'.");
+  }
 }
 
 /** Reads the zones again, since a reload of the configuration can change them. */
@@ -83,9 +91,11 @@ async function refreshLists() {
 async function update() {
   if (!viewer) {
     viewer = await ask("dashboard/viewer");
-    showRole(viewer.isOperator);
+    showRole(viewer);
     showPage();
   }
+  // That role sees nothing of the cluster.
+  if (viewer.supports) return document.hidden ? dropPersonalData("the page was hidden") : refreshSubject();
   const hasGap = !latest || Date.now() - latest.at > gapMax;
   // Without the history the charts only start empty.
   const [cluster, history] = await Promise.all([
@@ -109,7 +119,7 @@ async function update() {
 
 async function refresh() {
   await update().catch(showNoContact);
-  setTimeout(refresh, interval);
+  setTimeout(refresh, viewer?.supports ? listInterval : interval);
 }
 
 addEventListener("resize", showCharts);

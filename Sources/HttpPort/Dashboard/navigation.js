@@ -31,7 +31,8 @@ function findEncoded(app, encodedSubject) {
 
 /** Shows the page in the address. The result of a search settles when the search has ended. */
 function showPage() {
-  const [page, ...parts] = readAddress();
+  let [page, ...parts] = readAddress();
+  if (viewer?.supports && page !== "sessions") [page, parts] = ["sessions", []];
   const current = tabs.find((tab) => pageOf(tab) === page);
   const focused = document.activeElement;
   for (const tab of tabs) {
@@ -47,7 +48,7 @@ function showPage() {
   if (!viewer) return;
   showOtherNodes();
   // Each request that the role does not allow would count as a denial.
-  if (!viewer.isOperator) return;
+  if (!viewer.isOperator && !viewer.supports) return;
   if (page === "events") chooseEvents(parts[0]);
   const [app, ...subject] = parts;
   if (page === "sessions" && subject.join("")) return findEncoded(app, subject.join("/"));

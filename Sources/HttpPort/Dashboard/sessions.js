@@ -9,13 +9,15 @@ let searches = 0;
 let isSearching = false;
 /** The count and the owner in the message above the list; `null` if it has none. */
 let listedSummary = null;
+/** How many pages of the history are shown. */
+let historyPages = 1;
 
 /** Names the application only if there is a choice. */
 const ownerText = ({ app, subject }) =>
   (hasSeveralApplications() || app !== defaultApplication ? `${subject} in ${app}` : subject);
 
 const askSessions = (action, { app }, body) =>
-  ask(`${app === defaultApplication ? "" : `apps/${app}/`}sessions/${action}`, body);
+  ask(`${app === defaultApplication && !viewer.supports ? "" : `apps/${app}/`}sessions/${action}`, body);
 
 /** Shows enough of a handle to tell a subject's sessions apart. */
 const shortHandle = (handle) => (handle ? element("code", `…${handle.slice(-6)}`, { title: handle }) : "");
@@ -26,18 +28,65 @@ const endButton = (id, owner, handle) => button("End", (pressed) => {
   if (confirm(question)) endSessions(pressed, id, owner, handle);
 }, { class: "danger" });
 
-const sessionHeads = ["Logged in", "Last used", "Login from", "Last place", "Agent", "Device", "Policy", "Session", ""];
+function lastPlace({ places, "last-place": label, "last-ip": address }) {
+  const cell = label ? withDetail(label, address) : element("div", address);
+  if (places === "two-places") cell.prepend(element("div", "In two places", { class: "bad" }));
+  if (places === "moved") cell.append(element("small", "moved since the login"));
+  return cell;
+}
+
+const sessionHeads = ["Logged in", "Last used", "Login from", "Last place", "Agent", "Device", "Level", "Policy", "Session", ""];
 const sessionTable = new PagedTable("sessions", sessionHeads, (session) => [
-  moment(session["logged-in-at"]), moment(session["last-used-at"]), session.ip,
-  session["last-place"] ? withDetail(session["last-place"], session["last-ip"]) : session["last-ip"],
-  session.agent, session.device, session.policy, shortHandle(session.handle),
-  endButton("found", listedOwner, session.handle),
+  moment(session["logged-in-at"]), moment(session["last-used-at"]), session.ip, lastPlace(session),
+  session.agent, session.device, withDetail(session.aal || "–", session.amr), session.policy,
+  shortHandle(session.handle), endButton("found", listedOwner, session.handle),
 ]);
 
 const historyHeads = ["Time", "Event", "Session", "Details", "By", "Address"];
 const historyTable = new PagedTable("history", historyHeads, (event) => [
-  moment(event.at), event.kind, shortHandle(event.handle), event.reason, event.by, event.ip,
+  withDetail(moment(event.at), event.firstAt && `since ${moment(event.firstAt)}`),
+  element("span", repeated(event.kind, event.count), { class: isSign(event) ? "bad" : "" }),
+  shortHandle(event.handle), event.reason, event.by, event.ip,
 ]);
+
+const isSign = ({ kind, reason }) =>
+  ["two-places", "mismatch"].includes(kind) || (kind === "used-after-end" && ["rotated", "refreshed"].includes(reason));
+
+/** Folds each run of new ids and renewals into one row for each kind and address. */
+function folded(events) {
+  const [rows, run] = [[], new Map()];
+  for (const event of events) {
+    const isRoutine = event.kind === "rotated" || (event.kind === "renewed" && event.reason !== "login");
+    const key = `${event.kind} ${event.reason} ${event.ip}`;
+    if (!isRoutine) run.clear();
+    if (run.has(key)) {
+      Object.assign(run.get(key), { count: run.get(key).count + 1, firstAt: event.at });
+    } else {
+      rows.push({ ...event, count: 1 });
+      if (isRoutine) run.set(key, rows.at(-1));
+    }
+  }
+  return rows;
+}
+
+/** Returns the events of the shown pages, with the last page's `cursor` and `since`. */
+async function askHistory(owner) {
+  let past = await askSessions("history", owner, owner.subject);
+  for (let pages = 1; pages < historyPages && past.cursor; pages += 1) {
+    const older = await askSessions(`history?before=${past.cursor}`, owner, owner.subject);
+    past = { ...older, events: [...past.events, ...older.events] };
+  }
+  return past;
+}
+
+/** Says how far back the history reaches. */
+function historyNote({ events, cursor, since }) {
+  if (cursor) return `The newest ${exact(events.length)} events, back to ${moment(events.at(-1).at)}.`;
+  const reach = since
+    ? `Complete since ${moment(since)}. Of the time before, at most the rare events are left, such as signs of theft.`
+    : "Complete: the cluster has dropped no event.";
+  return events.length === 0 ? `No events. ${reach}` : reach;
+}
 
 function showOutcome(text, isFailure = false, id = "found") {
   byId(id).className = isFailure ? "bad" : "";
@@ -57,6 +106,7 @@ function closeSearch() {
   searches += 1;
   isSearching = false;
   listedOwner = null;
+  historyPages = 1;
   showOutcome("");
 }
 
@@ -91,12 +141,11 @@ function refreshSubject() {
 }
 
 /** Updates the sessions and the history. `done` describes the change that precedes this search. */
-async function loadSubject(done = "") {
+async function loadSubject(done = "", addsOlder = false) {
   searches += 1;
   isSearching = true;
   const [owner, search] = [listedOwner, searches];
-  const [list, past] = await Promise.allSettled(
-    ["list", "history"].map((action) => askSessions(action, owner, owner.subject)));
+  const [list, past] = await Promise.allSettled([askSessions("list", owner, owner.subject), askHistory(owner)]);
   if (search !== searches) return;
   isSearching = false;
   if (list.reason) {
@@ -112,12 +161,14 @@ async function loadSubject(done = "") {
   const summary = `${counted(found.length, "session")} of ${ownerText(owner)}`;
   if (done || summary !== listedSummary) showOutcome(done + summary);
   listedSummary = summary;
-  byId("end-all").textContent = `End all ${found.length}`;
-  byId("end-all").hidden = found.length < 2;
-  historyTable.update(past.value?.events ?? []);
+  // Also without a session: it ends the trust in the devices.
+  byId("end-all").hidden = false;
+  const rows = folded(past.value?.events ?? []);
+  if (addsOlder) historyTable.show(rows);
+  else historyTable.update(rows);
   setText("history-title", `History of ${ownerText(owner)}`);
-  const note = historyTable.items.length === 0 ? noEvents : "";
-  setText("history-note", past.reason ? `Unknown: ${past.reason.message}.` : note);
+  setText("history-note", past.reason ? `Unknown: ${past.reason.message}.` : historyNote(past.value));
+  byId("older").hidden = !past.value?.cursor;
   byId("past").hidden = false;
 }
 
@@ -126,10 +177,11 @@ async function endSessions(pressed, id, owner, handle) {
   pressed.disabled = true;
   try {
     const count = await (handle ? askSessions("end", owner, handle) : askSessions("end-all", owner, owner.subject));
-    const done = count === 0 ? "Nothing was left to end. " : `Ended ${counted(count, "session")}. `;
+    const ended = count === 0 ? "No session was left to end. " : `Ended ${counted(count, "session")}. `;
+    const done = handle ? ended : `${ended}No device is trusted anymore. `;
     if (id !== "found") showOutcome(done, false, id);
     const isListed = owner.app === listedOwner?.app && owner.subject === listedOwner.subject;
-    await Promise.all([refreshEvents(), isListed && loadSubject(done)]);
+    await Promise.all([viewer.isOperator && refreshEvents(), isListed && loadSubject(done)]);
   } catch (error) {
     const isRefused = error.status < 500 || error.message.includes("nothing was done");
     const advice = "Find the subject again to see what is left.";
@@ -143,7 +195,13 @@ async function endSessions(pressed, id, owner, handle) {
 }
 
 byId("end-all").addEventListener("click", ({ target }) => {
-  if (confirm(`End all sessions of ${ownerText(listedOwner)}?`)) endSessions(target, "found", listedOwner);
+  const question = `End all sessions of ${ownerText(listedOwner)}, and the trust in all their devices?`;
+  if (confirm(question)) endSessions(target, "found", listedOwner);
+});
+
+byId("older").addEventListener("click", () => {
+  historyPages += 1;
+  loadSubject("", true);
 });
 
 byId("find").addEventListener("submit", (event) => {

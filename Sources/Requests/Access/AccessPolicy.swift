@@ -57,7 +57,10 @@ package struct AccessPolicy: Equatable, Sendable {
 
     /// Returns `nil` if the request may run.
     package func denial(of demand: Demand, for caller: Principal) -> Denial? {
-        let access = caller.port == .gateway && demand.servesGateway ? .checker : demand.access
+        var access = caller.port == .gateway && demand.servesGateway ? .checker : demand.access
+        if demand.servesSupport, caller.port != .gateway, caller.proof == .user(.support) {
+            access = .user
+        }
         switch caller.proof {
         case _ where access == .anyone, .keys: return nil
         case .removedNode: return .removedNode

@@ -32,15 +32,19 @@ package struct Demand: Sendable {
     package private(set) var access: Access
     private(set) var scope = CommandScope.shared
     private(set) var servesGateway = false
+    private(set) var servesSupport: Bool
     private(set) var subject = Subject.data
     private(set) var change: Change?
 
-    package init(_ access: Access) { self.access = access }
+    package init(_ access: Access, servesSupport: Bool = false) {
+        (self.access, self.servesSupport) = (access, servesSupport)
+    }
 
     init(_ command: CommandSpec) {
         access = command.access
         scope = command.scope
         servesGateway = command.row.traits.contains(.servesGateway)
+        servesSupport = command.row.traits.contains(.servesSupport)
     }
 
     init(_ command: CommandSpec, _ operation: Operation) {
@@ -51,6 +55,8 @@ package struct Demand: Sendable {
         case .keyed(let step):
             if !step.isPinned { subject = .slot }
             guard case .write(let command, _) = step.action else { return }
+            // The reply would show whether a field has a value.
+            if case .revokeAll(let revoke) = command { servesSupport = revoke.condition == nil }
             change =
                 switch command {
                 case .audited(.user, by: _): .users

@@ -81,7 +81,9 @@ extension ByteReader {
         case .revoke, .revoke3:
             let level: ClusterLevel = tag == CommandTag.revoke.rawValue ? .first : .third
             return .revoke(with(try RevokeSession(from: &self, at: level), \.application))
-        case .revokeAll: return .revokeAll(with(try RevokeSubject(from: &self), \.application))
+        case .revokeAll, .revokeAll6:
+            let level: ClusterLevel = tag == CommandTag.revokeAll.rawValue ? .first : .sixth
+            return .revokeAll(with(try RevokeSubject(from: &self, at: level), \.application))
         case .changeSubject:
             return .changeSubject(with(try ChangeSubject(from: &self), \.application))
         case .forget: return .forget(with(try ForgetSubject(from: &self), \.application))

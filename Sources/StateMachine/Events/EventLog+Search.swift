@@ -40,6 +40,23 @@ package struct EventTopic: Sendable {
         (0..<127).compactMap(SessionEvent.Kind.init(rawValue:)).map { EventTopic(kind: $0) }
         + [EventTopic(kind: .usedAfterEnd, isReuse: true)]
 
+    /// The bits of the topics that outlast the others. They are part of the rules of level 6.
+    static let signs = bits { $0.isSign }
+    static let rare = bits {
+        $0.isSign
+            || [.moved, .newDevice, .loginRefused, .commandRefused, .idsGuessed].contains($0.kind)
+    }
+
+    private static func bits(_ isChosen: (EventTopic) -> Bool) -> UInt128 {
+        all.filter(isChosen).reduce(0) { $0 | $1.bit }
+    }
+
+    /// Whether it is a sign of theft, or an operator's change.
+    private var isSign: Bool {
+        isReuse || kind == .twoPlaces || kind == .mismatch
+            || !kind.isSessionEvent && kind.rawValue < SessionEvent.Kind.loginRefused.rawValue
+    }
+
     var bit: UInt128 { 1 << (isReuse ? 127 : kind.rawValue) }
 }
 
@@ -192,12 +209,18 @@ extension EventLog {
         return found
     }
 
-    func newest(_ limit: Int, of subject: ArraySlice<UInt8>, in application: ApplicationID)
-        -> [SessionEvent]
-    {
-        let hash = SubjectFilter.hash(subject)
-        return newest(limit, in: chunks.indices.filter { chunks[$0].subjects.mayContain(hash) }) {
-            $0.isSessionEvent(of: subject, in: application)
+    func newest(
+        _ limit: Int,
+        of subject: ArraySlice<UInt8>,
+        in application: ApplicationID,
+        before end: EventID?
+    ) -> [SessionEvent] {
+        let (hash, end) = (SubjectFilter.hash(subject), end ?? EventID(index: .max, ordinal: 0))
+        let numbers = chunks.indices.filter {
+            chunks[$0].firstID < end && chunks[$0].subjects.mayContain(hash)
+        }
+        return newest(limit, in: numbers) {
+            $0.id < end && $0.isSessionEvent(of: subject, in: application)
         }
     }
 

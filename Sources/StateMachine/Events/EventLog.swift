@@ -2,6 +2,11 @@
 // The oldest are dropped by a size limit and by their age. If a reader asks for dropped events,
 // `batch(after:)` returns `nil`, so that the caller can report the gap.
 //
+// From level 6 on, an old chunk is thinned out instead, so that its rare events stay for searches:
+//
+//     chunks   | signs of theft, changes | also moves, new devices, refusals | all events |
+//                                                                lastDroppedID ^
+//
 // Chunks stay encoded, because a full log (`Limits.eventLogBytes`) holds about 40,000 events and
 // few are read more than once. A snapshot shares the chunks with the log (copy-on-write). An append
 // then copies the array of chunks, but the bytes of only the last one.
@@ -42,8 +47,14 @@ struct EventLog: Sendable {
     private(set) var lastID = EventID.zero
     /// The id of the newest dropped event; `zero` if none was dropped.
     private(set) var lastDroppedID = EventID.zero
+    /// The number and the size of the chunks up to there.
+    private(set) var thinnedCount = 0
+    private var thinnedBytes = 0
+    var keepsRareEvents = false
     /// The id of the next event. `zero` means "before the first event", so no event gets it.
     private var nextID = EventID(index: 0, ordinal: 1)
+
+    static var bytesMax: Int { Limits.eventLogBytes + Limits.eventLogBytes / 4 }
 
     /// Starts numbering events for the Raft entry at `index`. If `index` is not above that of the
     /// last event, numbering continues after that event, so ids always increase.
@@ -54,7 +65,8 @@ struct EventLog: Sendable {
     /// Assigns the next id to `event` and stores it, dropping old chunks if the log is full.
     mutating func append(_ event: SessionEvent) {
         let hasSpace =
-            !chunks.isEmpty && chunks[chunks.count - 1].bytes.count < Limits.eventChunkBytes
+            chunks.count > thinnedCount
+            && chunks[chunks.count - 1].bytes.count < Limits.eventChunkBytes
         if !hasSpace { beginChunk(at: event.time) }
         let newest = chunks.count - 1
         ScratchWriter.with(capacity: event.encodedBytesMax) { writer in
@@ -69,7 +81,7 @@ struct EventLog: Sendable {
         chunks[newest].include(event)
         lastID = nextID
         nextID = lastID.next
-        trim(to: Limits.eventLogBytes)
+        if byteCount - thinnedBytes > Limits.eventLogBytes { trim(to: .max) }
     }
 
     private mutating func beginChunk(at time: MachineTime) {
@@ -79,8 +91,40 @@ struct EventLog: Sendable {
         chunks.append(Chunk(firstID: nextID, lastID: nextID, bytes: bytes, firstTime: time))
     }
 
+    /// Leaves at most so many bytes. A fifth of them is for rare events, and half of that for the
+    /// signs, which frequent moves must not displace.
     mutating func trim(to bytes: Int) {
-        while byteCount > bytes { dropOldestChunk() }
+        guard keepsRareEvents else {
+            while byteCount > min(bytes, Limits.eventLogBytes) { dropOldestChunk() }
+            return
+        }
+        let (all, rare) = (min(bytes, Self.bytesMax), min(bytes, Self.bytesMax) / 5)
+        while byteCount - thinnedBytes > min(Limits.eventLogBytes, all - min(thinnedBytes, rare)) {
+            lastDroppedID = chunks[thinnedCount].lastID
+            thin(thinnedCount, to: EventTopic.rare)
+        }
+        while thinnedBytes > rare {
+            let signs = chunks[..<thinnedCount].prefix { $0.topics & ~EventTopic.signs == 0 }
+            if signs.reduce(0, { $0 + $1.bytes.count }) > rare / 2 {
+                dropOldestChunk()
+            } else {
+                thin(signs.count, to: EventTopic.signs)
+            }
+        }
+    }
+
+    /// Keeps these topics of a chunk, in the previous chunk if that has space.
+    private mutating func thin(_ number: Int, to topics: UInt128) {
+        let all = chunks[number].topics & topics == 0 ? [] : chunks[number].events
+        let kept = all.filter { EventTopic($0.kind, reason: $0.reason).bit & topics != 0 }
+        if kept.isEmpty {
+            remove(number)
+        } else if number > 0, chunks[number - 1].bytes.count < Limits.eventChunkBytes {
+            replace(number - 1, with: (chunks[number - 1].events + kept)[...])
+            remove(number)
+        } else {
+            replace(number, with: kept[...])
+        }
     }
 
     /// When the first event must be dropped for its age.
@@ -96,7 +140,7 @@ struct EventLog: Sendable {
         guard let events = chunks.first?.events,
             let kept = events.firstIndex(where: { $0.time > limit }), kept > 0
         else { return }
-        lastDroppedID = events[kept - 1].id
+        lastDroppedID = max(lastDroppedID, events[kept - 1].id)
         replace(0, with: events[kept...])
     }
 
@@ -115,7 +159,12 @@ struct EventLog: Sendable {
         (log.lastID, log.lastDroppedID, log.nextID) = (
             lastDroppedID, lastDroppedID, lastDroppedID.next
         )
-        for event in chunks.lazy.flatMap(\.events) where isKept(event) {
+        log.keepsRareEvents = keepsRareEvents
+        for events in chunks[..<thinnedCount].lazy.map({ $0.events }) {
+            let kept = events.filter(isKept)
+            if !kept.isEmpty { log.insert(Chunk(kept[...]), at: log.chunks.count) }
+        }
+        for event in chunks[thinnedCount...].lazy.flatMap(\.events) where isKept(event) {
             log.nextID = event.id
             log.append(event)
         }
@@ -123,30 +172,46 @@ struct EventLog: Sendable {
     }
 
     private mutating func replace(_ number: Int, with events: ArraySlice<SessionEvent>) {
-        let old = chunks[number]
-        var writer = ByteWriter(capacity: old.bytes.count)
+        remove(number)
+        insert(Chunk(events), at: number)
+    }
+
+    private mutating func dropOldestChunk() {
+        lastDroppedID = max(lastDroppedID, chunks[0].lastID)
+        remove(0)
+    }
+
+    private mutating func insert(_ chunk: Chunk, at number: Int) {
+        chunks.insert(chunk, at: number)
+        byteCount += chunk.bytes.count
+        digest &+= chunk.digest
+        guard chunk.lastID <= lastDroppedID else { return }
+        (thinnedCount, thinnedBytes) = (thinnedCount + 1, thinnedBytes + chunk.bytes.count)
+    }
+
+    private mutating func remove(_ number: Int) {
+        let chunk = chunks.remove(at: number)
+        byteCount -= chunk.bytes.count
+        digest &-= chunk.digest
+        guard number < thinnedCount else { return }
+        (thinnedCount, thinnedBytes) = (thinnedCount - 1, thinnedBytes - chunk.bytes.count)
+    }
+}
+
+extension EventLog.Chunk {
+    fileprivate init(_ events: ArraySlice<SessionEvent>) {
+        var writer = ByteWriter(capacity: Limits.eventChunkBytes)
         var index: UInt64 = 0
         for event in events {
             event.encode(into: &writer, as: event.id, after: index)
             index = event.id.index
         }
-        guard let new = try? Chunk(checking: writer.bytes[...]) else {
+        guard let chunk = try? Self(checking: writer.bytes[...]) else {
             preconditionFailure("decoded events are valid")
         }
-        chunks[number] = new
-        byteCount += new.bytes.count - old.bytes.count
-        digest &+= new.digest &- old.digest
+        self = chunk
     }
 
-    private mutating func dropOldestChunk() {
-        let chunk = chunks.removeFirst()
-        byteCount -= chunk.bytes.count
-        digest &-= chunk.digest
-        lastDroppedID = chunk.lastID
-    }
-}
-
-extension EventLog.Chunk {
     /// All events. Decoding cannot fail: the bytes were written here, or checked when a snapshot
     /// was read.
     fileprivate var events: [SessionEvent] { (try? decoded()) ?? [] }
@@ -202,16 +267,17 @@ extension EventLog {
     /// Adds the next chunk of a snapshot.
     mutating func restore(_ bytes: ArraySlice<UInt8>) throws(DecodeError) {
         let chunk = try Chunk(checking: bytes)
-        let previousID = chunks.last?.lastID ?? lastDroppedID
+        let isThinned = keepsRareEvents && chunk.lastID <= lastDroppedID
+        let previousID = max(chunks.last?.lastID ?? .zero, isThinned ? .zero : lastDroppedID)
         guard previousID < chunk.firstID, chunk.lastID <= lastID else {
             throw .invalid("events out of order")
         }
-        chunks.append(chunk)
-        byteCount += chunk.bytes.count
-        digest &+= chunk.digest
-        guard byteCount <= Limits.eventLogBytes else { throw .tooLarge(byteCount) }
+        insert(chunk, at: chunks.count)
+        guard byteCount - thinnedBytes <= Limits.eventLogBytes, byteCount <= Self.bytesMax else {
+            throw .tooLarge(byteCount)
+        }
     }
 
     /// Whether all chunks have been restored.
-    var isFullyRestored: Bool { (chunks.last?.lastID ?? lastDroppedID) == lastID }
+    var isFullyRestored: Bool { max(chunks.last?.lastID ?? .zero, lastDroppedID) == lastID }
 }

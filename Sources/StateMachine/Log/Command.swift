@@ -100,8 +100,11 @@ extension Command {
 
     /// The lowest level at which the command can be logged.
     package var level: ClusterLevel {
-        guard application ?? .default == .default else { return .applications }
-        return switch self {
+        application ?? .default == .default ? levelOfFields : max(.applications, levelOfFields)
+    }
+
+    private var levelOfFields: ClusterLevel {
+        switch self {
         case .raiseLevel(let level): level
         case .audited(let command, by: _): command.level
         case .forwarded(let command, let id):
@@ -111,8 +114,10 @@ extension Command {
         case .create(let create): create.level
         case .rotate(let rotate): rotate.level
         case .revoke(let revoke): revoke.level
+        case .revokeAll(let revoke): revoke.level
         case .setPolicy(let policy): policy.level
         case .refresh(let refresh): refresh.level
+        case .user(let command) where command.role == .support: .supportRole
         case .user(.password): .twoPasswords
         case .firstUse, .handOver, .adopt, .changeSubject: .refreshTokens
         case .keepTogether: .redisCommands
@@ -131,7 +136,7 @@ extension Command {
             .applications
         case .report: .auditEvents
         case .user: .users
-        case .touch, .renew, .revokeAll, .setFields, .unsetFields, .takeField, .lock, .unlock,
+        case .touch, .renew, .setFields, .unsetFields, .takeField, .lock, .unlock,
             .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
             .first
         }
@@ -180,6 +185,7 @@ enum CommandTag: UInt8 {
     case limited = 41
     case sessionKeys = 42
     case patch = 43
+    case revokeAll6 = 44
     case time = 64
     case attest = 65
     case raiseLevel = 66
@@ -206,7 +212,8 @@ extension Command {
         case .renew(let fields): writer.write(.renew, fields.encode)
         case .revoke(let fields):
             writer.write(fields.level == .first ? .revoke : .revoke3, fields.encode)
-        case .revokeAll(let fields): writer.write(.revokeAll, fields.encode)
+        case .revokeAll(let fields):
+            writer.write(fields.level == .first ? .revokeAll : .revokeAll6, fields.encode)
         case .setFields(let fields): writer.write(.setFields, fields.encode)
         case .unsetFields(let fields): writer.write(.unsetFields, fields.encode)
         case .takeField(let fields): writer.write(.takeField, fields.encode)
@@ -270,7 +277,8 @@ extension Command {
         case .renew: self = .renew(try .init(from: &reader))
         case .revoke: self = .revoke(try .init(from: &reader, at: .first))
         case .revoke3: self = .revoke(try .init(from: &reader, at: .third))
-        case .revokeAll: self = .revokeAll(try .init(from: &reader))
+        case .revokeAll: self = .revokeAll(try .init(from: &reader, at: .first))
+        case .revokeAll6: self = .revokeAll(try .init(from: &reader, at: .sixth))
         case .setFields: self = .setFields(try .init(from: &reader))
         case .unsetFields: self = .unsetFields(try .init(from: &reader))
         case .takeField: self = .takeField(try .init(from: &reader))

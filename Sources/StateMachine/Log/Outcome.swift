@@ -98,6 +98,8 @@ package enum Refusal: Equatable, Sendable {
     /// A refresh with a login and one without have met in the grace period, or a pair that must be
     /// later than the last would get the same time.
     case tokenJustReplaced
+    /// A rotation without a grace period follows one that had it.
+    case idJustReplaced
     /// A tentative refresh would end the session or its newest pair.
     case unconfirmed
     /// The refresh would end an unused pair of this time, of which its client does not know.

@@ -186,7 +186,11 @@ extension StateMachine {
         let session = SessionView(payload: records.payload(record))
         var tail = session.tail
         tail.device = logIn(digest, of: session)
-        if tail.device?.status == .new {
+        // A live session without a device's id shows that the account is not new.
+        let isUnexpected =
+            tail.device?.status == .first && level.has(.rareEvents)
+            && list(session.subject, in: session.application).count > 1
+        if tail.device?.status == .new || isUnexpected {
             report(.newDevice, of: session, session.device, session.ip)
             signals.newDevices &+= 1
         }

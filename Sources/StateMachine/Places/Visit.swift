@@ -4,7 +4,7 @@
 // It must never end a session, or change the address and the user agent of its login.
 
 package import Bytes
-import Keyspace
+package import Keyspace
 
 /// A validation at another place than the latest.
 package struct Visit: Equatable, Sendable {
@@ -73,7 +73,7 @@ extension SessionView {
         return places == before ? self : with(places)
     }
 
-    func placeAlert(since login: MachineTime) -> PlaceAlert? {
+    package func placeAlert(since login: MachineTime) -> PlaceAlert? {
         placesEnd.flatMap { PlacesPart.summary(in: payload, endingAt: $0, since: login).alert }
     }
 

@@ -70,6 +70,8 @@ extension RevokeSession {
 package struct RevokeSubject: Equatable, Sendable {
     package var subject: ArraySlice<UInt8>
     package var except: SessionHandle?
+    /// If set, ends only the sessions that have this field, and keeps the trust in all devices.
+    package var condition: SessionField?
     package var note: RevocationNote
     package var application = ApplicationID.default
 
@@ -85,16 +87,28 @@ package struct RevokeSubject: Equatable, Sendable {
 }
 
 extension RevokeSubject {
+    static let stepsPerField = 32
+
+    var level: ClusterLevel { condition == nil ? .first : .logoutsByField }
+
     func encode(into writer: inout ByteWriter) {
         writer.writeLengthPrefixed(subject)
         writer.writeOptional(except) { $0.write($1) }
         writer.write(note)
+        guard let condition else { return }
+        writer.writeLengthPrefixed(condition.name)
+        writer.writeLengthPrefixed(condition.value)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
         let subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
         let except = try reader.readFlag() ? try reader.readHandle() : nil
         self.init(subject: subject, except: except, note: try reader.readNote())
+        guard level >= .sixth else { return }
+        condition = SessionField(
+            name: try reader.readLengthPrefixed(limit: Limits.fieldNameBytes),
+            value: try reader.readLengthPrefixed(limit: Limits.sessionBytes)
+        )
     }
 }
 
@@ -137,12 +151,18 @@ extension StateMachine {
             hash: hash(revoke.subject, in: revoke.application)
         ) {
             guard record != exempt else { continue }
+            if let wanted = revoke.condition {
+                let session = SessionView(payload: records.payload(record))
+                records.steps &+= session.fieldCount * RevokeSubject.stepsPerField
+                guard session.field(wanted.name) == wanted.value else { continue }
+            }
             if let kept = keptDevice, liveView(record)?.mayUse(device: kept) == true {
                 keptDevice = nil
             }
             self.revoke(record, revoke.note, at: time)
             revoked += 1
         }
+        guard revoke.condition == nil else { return .revoked(revoked) }
         withdrawLevels(in: devicesRecord(of: revoke.subject, in: revoke.application)) {
             $0 != keptDevice
         }

@@ -5,8 +5,8 @@
 //     after    A: tombstone with a link to B      B: live session with all data of A
 //
 // Grace period. Requests in flight still present A, so for a short time A leads to the session.
-// Another request to rotate A gets the same successor. Afterwards A counts as ended, but a logout
-// with A and a retry of the rotation still work.
+// Another request to rotate A gets the same successor, and can shorten that time. Afterwards A
+// counts as ended, but a logout with A and a retry of the rotation still work.
 //
 // Repeated rotations form a chain of links (`Chain.swift`).
 //
@@ -18,6 +18,7 @@
 // - extend the absolute timeout
 // - give an old id more rights than it had
 // - reveal a secret to a caller without the previous secret
+// - report success for a request without a grace period, if a copy of A may have got B
 
 package import Bytes
 package import Keyspace
@@ -167,7 +168,7 @@ extension StateMachine {
             return .sessionNotFound
         }
         let payload = records.payload(record)
-        guard records.kind(record) == .session else { return outcomeForEndedID(rotate, payload) }
+        guard records.kind(record) == .session else { return outcomeForEndedID(rotate, record) }
         let successorHash = hash(rotate.successor)
         guard unexpiredRecord(rotate.successor, hash: successorHash) == nil else {
             return .handleTaken
@@ -280,9 +281,8 @@ extension StateMachine {
     /// Returns the result for a rotation of an id that has ended. If the id was rotated, a retry of
     /// that rotation gets the existing successor. In the grace period, so does a concurrent request
     /// that proposes a different successor.
-    private mutating func outcomeForEndedID(_ rotate: RotateSession, _ payload: [UInt8]) -> Outcome
-    {
-        let tombstone = TombstoneView(payload: payload)
+    private mutating func outcomeForEndedID(_ rotate: RotateSession, _ old: RecordID) -> Outcome {
+        let tombstone = TombstoneView(payload: records.payload(old))
         guard let link = tombstone.link else { return .ended(tombstone.end) }
         guard let next = record(of: link) else { return .ended(.rotated) }
         // A retry presents the successor's own secret, or the key from which its handle follows. So
@@ -304,6 +304,14 @@ extension StateMachine {
         // successor if the session has since had a later login or a higher assurance level.
         let isSameLogin = view.login == link.login.limited(to: view.login)
         guard isRetry || !rotate.isLogin && isSameLogin else { return .ended(.rotated) }
+        if level.has(.strictRepeats) {
+            guard rotate.grace > .zero || link.graceEndsAt <= tombstone.endedAt else {
+                return .refused(.idJustReplaced)
+            }
+            let hasOtherLevel = live == next && rotate.assurance ?? view.assurance != view.assurance
+            if hasOtherLevel || rotate.isLogin && !link.sealedSecret.isEmpty { return .handleTaken }
+            endGrace(of: old, by: time.advanced(by: min(rotate.grace, Limits.rotationGrace)))
+        }
         return .rotated(
             Rotated(
                 info: info(of: view),
@@ -311,5 +319,14 @@ extension StateMachine {
                 sealedSecret: link.sealedSecret
             )
         )
+    }
+
+    private mutating func endGrace(of record: RecordID, by end: MachineTime) {
+        let tombstone = TombstoneView(payload: records.payload(record))
+        guard var link = tombstone.link, end < link.graceEndsAt else { return }
+        link.graceEndsAt = end
+        let payload = tombstone.payload(with: link, tombstone.tail)
+        replaceRecord(record, with: payload, deadline: records.deadline(record))
+        scheduleErasure(in: record)
     }
 }

@@ -189,6 +189,7 @@ package struct SnapshotDecoder: Sendable {
         machine.sweep = sweep == 0 ? nil : RecordID(sweep - 1)
         let lastEventID = try body.readEventID()
         machine.events = try EventLog(lastID: lastEventID, lastDroppedID: try body.readEventID())
+        machine.events.keepsRareEvents = clusterLevel.has(.rareEvents)
         machine.policies = try PolicyTable(from: &body, at: clusterLevel)
         if clusterLevel > .first { machine.users = try UserTable(from: &body, at: clusterLevel) }
         if clusterLevel >= .third {

@@ -15,6 +15,8 @@ package enum UserRole: UInt8, CaseIterable, Sendable {
     case monitor = 3
     /// Has all rights.
     case operation = 4
+    /// Finds and ends sessions.
+    case support = 5
 
     /// Whether the role is for the whole cluster, and not for one application.
     package var spansCluster: Bool { self == .monitor || self == .operation }
@@ -26,6 +28,7 @@ package enum UserRole: UInt8, CaseIterable, Sendable {
         case .app: "app"
         case .monitor: "monitor"
         case .operation: "operator"
+        case .support: "support"
         }
     }
 }
@@ -86,6 +89,15 @@ package enum UserCommand: Equatable, Sendable {
     /// This and the next case require cluster level 4.
     case addTo(application: String, User)
     case move(ArraySlice<UInt8>, to: String)
+
+    /// The role that the command gives.
+    var role: UserRole? {
+        switch self {
+        case .add(let user), .addTo(_, let user): user.role
+        case .change(let change): change.role
+        case .remove, .close, .password, .move: nil
+        }
+    }
 }
 
 struct UserTable: Equatable, Sendable {

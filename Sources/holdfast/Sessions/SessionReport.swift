@@ -74,6 +74,7 @@ struct Report {
         if !session.methods.isEmpty { rows.append(("amr", .text(session.methods))) }
         if let ip = session.lastIP { rows.append(("last-ip", .text(ip))) }
         if let place = session.lastPlace { rows.append(("last-place", .text(place))) }
+        if let alert = session.placeAlert { rows.append(("places", .text(alert.rawValue))) }
         self.init(rows)
     }
 

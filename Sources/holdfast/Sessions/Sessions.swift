@@ -193,6 +193,12 @@ struct SessionRevokeAll: AsyncParsableCommand {
     @Argument(help: "The subject.")
     var subject: String
 
+    @Option(
+        name: .customLong("where"),
+        help: "FIELD=VALUE: ends only the sessions with that field, and keeps devices trusted."
+    )
+    var condition: String?
+
     @Option(help: "The handle of a session to keep.")
     var except: String?
 
@@ -210,13 +216,29 @@ struct SessionRevokeAll: AsyncParsableCommand {
             }
             kept = handle
         }
+        let field = condition?.utf8
+            .split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+        guard field?.count ?? 2 == 2 else { throw ValidationError("--where must be FIELD=VALUE") }
         try await options.run { client in
-            let count = try await client.sessions.revokeAll(
-                of: subject,
-                except: kept,
-                reason: reason,
-                by: by
-            )
+            let count: Int
+            if let field {
+                count = try await client.sessions.revokeAll(
+                    of: subject,
+                    where: field[0],
+                    is: field[1],
+                    except: kept,
+                    reason: reason,
+                    by: by
+                )
+            } else {
+                count = try await client.sessions.revokeAll(
+                    of: subject,
+                    except: kept,
+                    reason: reason,
+                    by: by
+                )
+            }
             options.show(Report([("ended", .number(Int64(count)))]))
         }
     }

@@ -26,6 +26,20 @@ struct SessionCommandTests {
         }
     }
 
+    @Test("revoke-all --where ends the sessions with a field")
+    func byField() async throws {
+        try await TestCluster.with(nodeCount: 1) { cluster in
+            let shell = Shell(cluster: cluster)
+            for sid in ["a=1", "b"] {
+                _ = try shell.json("create", "alice", "--field", "sid=\(sid)")
+            }
+            #expect(try shell.run(["revoke-all", "alice", "--where", "sid"]).code == 64)
+            let ended = try shell.json("revoke-all", "alice", "--where", "sid=a=1")
+            #expect(ended.object["ended"] as? Int == 1)
+            #expect(try shell.json("revoke-all", "alice").object["ended"] as? Int == 1)
+        }
+    }
+
     @Test("the whole life of a session from the shell")
     func life() async throws {
         try await TestCluster.with { cluster in

@@ -6,6 +6,7 @@ The ports are those of one node of a new cluster on this machine, with several n
 Exit code 1, with the page's text, if a step fails.
 """
 import contextlib
+import hashlib
 import json
 import re
 import subprocess
@@ -149,7 +150,7 @@ def check_sessions(browser: Browser) -> None:
     browser.click("#tabs [data-page=suspicious]")
     browser.expect("Two places", f"{SUBJECT} in shop")
     browser.click("#suspicious button:not(.danger)")
-    browser.expect(f"4 sessions of {SUBJECT} in shop", "two-places")
+    browser.expect(f"4 sessions of {SUBJECT} in shop", "two-places", "In two places")
     browser.value("history.back()")
     browser.click("#suspicious .danger")
     browser.expect("Ended 1 session.")
@@ -159,7 +160,7 @@ def check_sessions(browser: Browser) -> None:
     browser.click("#sessions .danger")
     browser.expect(f"Ended 1 session. 2 sessions of {SUBJECT} in shop")
     browser.click("#end-all")
-    browser.expect(f"Ended 2 sessions. 0 sessions of {SUBJECT} in shop")
+    browser.expect(f"Ended 2 sessions. No device is trusted anymore. 0 sessions of {SUBJECT} in shop")
     browser.wait("a choice", lambda: browser.value("document.getElementById('application').length") == 3)
     browser.value("document.getElementById('application').value = 'default'")
     browser.click("#find button")
@@ -168,6 +169,31 @@ def check_sessions(browser: Browser) -> None:
                            ("%ff", "not valid text"), ("/events/routine", f"{SUBJECT} in shop")]:
         browser.value(f"location.hash = '{fragment}'")
         browser.expect(text)
+
+
+def check_support(browser: Browser, origin: str, node: Connection, cluster: Connection) -> None:
+    """A stranger's login lies behind more than a page of rotations."""
+    node.ask("SESSION", "CREATE", "erik", "IP", "203.0.113.66")
+    own = node.ask("SESSION", "CREATE", "erik")[1]
+    for _ in range(1100):
+        own = node.ask("SESSION", "ROTATE", own)[1]
+    cluster.ask("HOLDFAST", "USERS", "ADD", "desk", "support", "sha256:" + hashlib.sha256(b"word").hexdigest())
+
+    def knows_user() -> bool:
+        with contextlib.suppress(Refused):
+            return bool(node.ask("AUTH", "desk", "word") and node.ask("ACL", "WHOAMI") == "desk")
+        return False
+
+    browser.wait("the new user", knows_user)
+    browser.call("Page.navigate", url=origin.replace("//", "//desk:word@") + "/?#/sessions/default/erik")
+    browser.expect("Support")
+    browser.expect("2 sessions of erik", "rotated × 1000", "The newest 1,000 events", "cannot search")
+    browser.click("#older")
+    browser.expect("rotated × 1100", "Complete")
+    browser.wait("the stranger", lambda: "203.0.113.66" in browser.value("document.getElementById('history').innerText"))
+    browser.click("#end-all")
+    browser.expect("0 sessions of erik", "ended by support")
+    browser.wait("no other page", lambda: "Overview" not in browser.text())
 
 
 def main() -> None:
@@ -182,6 +208,7 @@ def main() -> None:
         check_pages(browser)
         check_errors(browser, cluster)
         check_sessions(browser)
+        check_support(browser, origin, Connection(standalone_port), cluster)
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@ import Testing
 
 @Suite("Access by HTTP")
 struct HttpAccessTests {
-    private static let users = ["check", "app", "shop", "monitor", "operator"]
+    private static let users = ["check", "app", "shop", "support", "monitor", "operator"]
     private static let callers = ["remote", "local", "proxy", "wrong"] + users
     private static let causes = [
         "log in as a user": "l", "only the node's own machine": "o", "does not allow this": "r",

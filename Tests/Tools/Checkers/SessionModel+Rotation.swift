@@ -19,7 +19,14 @@ extension SessionModel {
             guard canReturnSuccessor, state.liveSession(of: successor, inGrace: true) != nil else {
                 return validate(id, isUse: false, interval, state)
             }
-            return [(state, .rotated(successor))]
+            guard successor != next else { return [(state, .rotated(successor))] }
+            // From level 6 on, it shortens the grace period, or is refused if it allows none.
+            var after = state
+            after.sessions[index].absoluteDeadline = state.sessions[index].absoluteDeadline
+                .earlier(clocks.end(after: grace, within: interval))
+            let strict =
+                grace == 0 ? (state, SessionReply.handleTaken) : (after, .rotated(successor))
+            return [(state, .rotated(successor)), strict]
         }
         guard state.sessions[index].phase == .live else {
             return validate(id, isUse: false, interval, state)

@@ -306,7 +306,8 @@ extension Work {
         case (.session, .ended(.revoked)), (.session, .ended(.rotated)): .session(.revoked)
         case (.session(_, .rotate), .rotated(let rotated)):
             .session(.rotated(Int(rotated.successor.low)))
-        case (.session(_, .rotate), .handleTaken): .session(.handleTaken)
+        case (.session(_, .rotate), .handleTaken), (.session, .refused(.idJustReplaced)):
+            .session(.handleTaken)
         case (.session, .version(let version)): .session(.version(version))
         case (.session, .conflict(let version)): .session(.conflict(version))
         case (.session, .value(let value)): .session(.field(Self.number(value)))

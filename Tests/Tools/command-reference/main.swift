@@ -23,6 +23,7 @@ func notes(on row: CommandRow, in group: String) -> [String] {
     guard let command = row.redis else {
         return switch row.access {
         case .anyone: ["Needs no login."]
+        case .app where row.traits.contains(.servesSupport): ["The role `support` may send it too."]
         case .user, .app: []
         case .checker: ["The role `check` may send it too."]
         case .monitor: ["Cluster port; role `monitor`."]
