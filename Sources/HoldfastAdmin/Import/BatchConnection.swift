@@ -156,7 +156,9 @@ struct BatchConnection: Sendable {
         case "ERR" where error.isTooManyClients: ErrorReply.tooManyClients.text
         case "ERR" where error.isUnknownCommand:
             "ERR unknown command; name a Redis server, not a Sentinel or a proxy"
-        default: "an error; check that it has this database, and whether it needs a password"
+        default:
+            "an error; check that it has this database (a Redis Cluster has only 0), and whether "
+                + "it needs a password"
         }
     }
 

@@ -25,6 +25,11 @@ package final class Export {
     /// A busy key may change its type between two requests.
     private static let reads = 3
     private static let clockToleranceMilliseconds: Int64 = 5_000
+    private static let notEmpty = """
+        the target has such keys already, and some may have been logged out here. --replace \
+        overwrites them, and deletes those that the cluster lacks: limit that with --match, and \
+        try it with --dry-run
+        """
 
     package init(
         from cluster: KnownCluster,
@@ -46,6 +51,7 @@ package final class Export {
         guard redis.milliseconds - KeyReader.now < Self.clockToleranceMilliseconds else {
             throw refusal("the target's clock is ahead, so its keys would expire early; set it")
         }
+        try await requireKeys()
         let evictions = redis.evictions
         // Logouts come first, because a full memory may stop the copying.
         try await deleteSurplus()
@@ -77,7 +83,7 @@ package final class Export {
             var position = "0"
             repeat {
                 let page = try await redis.names(of: shard, from: position, matching: pattern)
-                if done == 0, !page.keys.isEmpty { try await checkReplacing() }
+                guard replaces || page.keys.isEmpty else { throw refusal(Self.notEmpty) }
                 let gone = try await here.reading { reader throws(ProbeError) in
                     try await reader.missing(page.keys)
                 }
@@ -90,14 +96,8 @@ package final class Export {
         }
     }
 
-    private func checkReplacing() async throws(ProbeError) {
-        guard replaces else {
-            throw refusal(
-                "the target has such keys already, and some may have been logged out here. "
-                    + "--replace overwrites them, and deletes those that the cluster lacks: limit "
-                    + "that with --match, and try it with --dry-run"
-            )
-        }
+    /// Otherwise a wrong database would empty the target, and a wrong pattern leave it outdated.
+    private func requireKeys() async throws(ProbeError) {
         var position = "0"
         repeat {
             let page = try await pageHere(from: position)
@@ -105,8 +105,8 @@ package final class Export {
             position = page.next
         } while position != "0"
         throw refusal(
-            "database \(here.database) of the cluster has no such keys, so all of the target's "
-                + "would be deleted; check --database, --app and --match"
+            "database \(here.database) of the cluster has no such keys; check --database, --app "
+                + "and --match"
         )
     }
 

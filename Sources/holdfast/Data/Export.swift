@@ -135,9 +135,6 @@ struct ExportCommand: AsyncParsableCommand {
             fail(.unavailable(export.hasWritten ? "\(error); \(Self.advice)" : "\(error)"))
         }
         bar.clear()
-        if export.copied == 0 {
-            reportError("warning: the cluster has no such keys; check --database and --match")
-        }
         let verb = dryRun ? " would be" : ""
         printOutput(
             [

@@ -429,6 +429,7 @@ struct ExportTests {
             try ask(redis.port, "MSET s:out 1 s:h old queue 1")
             try export("\(redis.url) --match s:*", 1, "--replace")
             try export("\(redis.url) --replace --database 1", 1, "has no such keys")
+            try export("\(redis.url) --replace --match sess:*", 1, "has no such keys")
             try export("redis://127.0.0.1:\(here) --replace", 1, "is Holdfast")
             let line = "\(redis.url) --match s:* --replace"
             try export(line + " --dry-run", 0, "4 keys would be copied, and 1 would be deleted")
