@@ -31,7 +31,7 @@ const endButton = (id, owner, handle) => button("End", (pressed) => {
 function lastPlace({ places, "last-place": label, "last-ip": address }) {
   const cell = label ? withDetail(label, address) : element("div", address);
   if (places === "two-places") cell.prepend(element("div", "In two places", { class: "bad" }));
-  if (places === "moved") cell.append(element("small", "moved since the login"));
+  if (places) cell.append(element("small", places === "moved" ? "moved since the login" : "the history has the other"));
   return cell;
 }
 

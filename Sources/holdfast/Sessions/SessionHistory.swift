@@ -19,7 +19,10 @@ struct SessionHistory: AsyncParsableCommand {
 
     func run() async throws {
         try await options.run { client in
-            options.show(try await client.sessions.history(of: subject, count: count).map(\.report))
+            let events = try await client.sessions.history(of: subject, count: count)
+            options.show(events.map(\.report))
+            guard events.count == count, count >= 100 else { return }
+            reportError("there may be older events: raise --count, or use the dashboard")
         }
     }
 }

@@ -119,7 +119,7 @@ struct DashboardTests {
             for part in ["Two places", "History</button>", "History of &lt;img", "two-places<"] {
                 #expect(page.contains(">\(part)"), "\(part)")
             }
-            #expect(page.contains(#""Last place"><div>&lt;img src=y"#), "\(page)")
+            #expect(page.contains("In two places</div>&lt;img src=y"), "\(page)")
             #expect(page.contains("<title>Sessions – Holdfast</title>"))
             #expect(Self.visiblePages(page) == ["sessions"])
             #expect(page.contains(">none</b><span>last backup") && !page.contains("in default"))
