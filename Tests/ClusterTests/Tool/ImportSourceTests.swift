@@ -362,7 +362,7 @@ struct ImportSourceTests {
             try cluster.importing("\(second.url) --compare", 1, "1 keys are only here")
             try cluster.importing(second.url, 0, "1 keys deleted")
             try ask(first.port, "CLUSTER SETSLOT 1 MIGRATING \(ask(second.port, "CLUSTER MYID"))")
-            try cluster.importing("\(second.url) --compare", 69, "slots are moving")
+            try cluster.importing("\(second.url) --compare", 69, "slots that are moving")
             withExtendedLifetime((first, second)) {}
         }
     }

@@ -171,17 +171,20 @@ def check_sessions(browser: Browser) -> None:
         browser.expect(text)
 
 
-def check_support(browser: Browser, origin: str, node: Connection, cluster: Connection) -> None:
+def check_support(browser: Browser, origin: str, port: int, cluster: Connection) -> None:
     """A stranger's login lies behind more than a page of rotations."""
+    node = Connection(port)
     node.ask("SESSION", "CREATE", "erik", "IP", "203.0.113.66")
     own = node.ask("SESSION", "CREATE", "erik")[1]
     for _ in range(1100):
         own = node.ask("SESSION", "ROTATE", own)[1]
-    cluster.ask("HOLDFAST", "USERS", "ADD", "desk", "support", "sha256:" + hashlib.sha256(b"word").hexdigest())
+    # The first user closes all connections without a login, perhaps before this reply.
+    with contextlib.suppress(ConnectionError):
+        cluster.ask("HOLDFAST", "USERS", "ADD", "desk", "support", "sha256$" + hashlib.sha256(b"word").hexdigest())
 
     def knows_user() -> bool:
-        with contextlib.suppress(Refused):
-            return bool(node.ask("AUTH", "desk", "word") and node.ask("ACL", "WHOAMI") == "desk")
+        with contextlib.suppress(Refused, ConnectionError), contextlib.closing(Connection(port)) as other:
+            return bool(other.ask("AUTH", "desk", "word") and other.ask("ACL", "WHOAMI") == "desk")
         return False
 
     browser.wait("the new user", knows_user)
@@ -208,7 +211,7 @@ def main() -> None:
         check_pages(browser)
         check_errors(browser, cluster)
         check_sessions(browser)
-        check_support(browser, origin, Connection(standalone_port), cluster)
+        check_support(browser, origin, standalone_port, cluster)
 
 
 if __name__ == "__main__":
