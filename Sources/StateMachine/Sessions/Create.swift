@@ -203,7 +203,7 @@ extension StateMachine {
         }
         let view = SessionView(payload: payload)
         guard view.subject == create.subject else { return .handleTaken }
-        if level.has(.strictRepeats), create.seed == nil, view.lacksLimits(of: create) {
+        if level.has(.strictRepeats), create.seed == nil, view.hasOtherRules(than: create) {
             return .handleTaken
         }
         return .created(loginInfo(of: view), evicted: 0)
@@ -287,19 +287,10 @@ extension StateMachine {
 }
 
 extension SessionView {
-    /// Whether a login with this session's id asks for other rules, or for an earlier end. A login
-    /// with a key needs no such check: its id follows from all its arguments.
-    fileprivate func lacksLimits(of create: CreateSession) -> Bool {
-        let hasSameRules =
-            create.policy == policy && create.assurance == assurance
-            && create.key == bindingRecord.key?.hash && (create.refresh != nil) == hasRefreshTokens
-        guard hasSameRules else { return true }
-        // After a renewal, the first request's timeouts are unknown.
-        guard lastTouch == createdAt else { return false }
-        if let lifetime = create.lifetime, createdAt.advanced(by: lifetime) < expiresAt {
-            return true
-        }
-        guard let asked = create.idle, asked > .zero else { return false }
-        return idle.map { asked < $0 } ?? true
+    /// Whether a login with this session's id asks for other rules. Timeouts cannot tell: a renewal
+    /// changes them. A login with `REQ` needs no check, because its id follows from its arguments.
+    fileprivate func hasOtherRules(than create: CreateSession) -> Bool {
+        create.policy != policy || create.assurance != assurance
+            || create.key != bindingRecord.key?.hash || (create.refresh != nil) != hasRefreshTokens
     }
 }

@@ -57,16 +57,18 @@ struct StricterRequestTests {
         #expect(machine.apply(.rotate(rotate)) == .handleTaken)
     }
 
-    @Test("a login with a used id and other limits is no retry")
+    @Test("a login with a used id and other rules is no retry")
     func logins() {
         var machine = StateMachine.fresh()
         _ = machine.apply(.raiseLevel(.sixth))
         let first = login(1, "alice")
         let outcome = machine.apply(.create(first))
         #expect(machine.apply(.create(first)) == outcome)
+        let renew = RenewSession(handle: handle(1), digest: digest(1), idle: .zero, lifetime: nil)
+        _ = machine.apply(.renew(renew))
+        #expect(machine.apply(.create(first)) != .handleTaken)
         let changes: [(inout CreateSession) -> Void] = [
-            { $0.lifetime = .seconds(5) }, { $0.idle = .seconds(5) }, { $0.key = digest(9) },
-            { $0.policy = bytes("strict") }, { $0.assurance = 2 },
+            { $0.key = digest(9) }, { $0.policy = bytes("strict") }, { $0.assurance = 2 },
         ]
         for change in changes {
             var create = first
