@@ -68,8 +68,8 @@ package struct RuleSetting: Setting {
         guard old == nil else { return warnings }
         if database == 0, stored.apps.contains(where: { !$0.databases.isEmpty }) {
             warnings.append(
-                "this rule is for the application 'default'. For another, name its real database "
-                    + "from 'holdfast apps list', even if its clients select 0"
+                "this rule is for the application 'default'. For another, give the real number of "
+                    + "its database from 'holdfast apps list', even if its clients select 0"
             )
         }
         return warnings + [preset?.note].compactMap(\.self)
