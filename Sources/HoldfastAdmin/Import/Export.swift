@@ -55,7 +55,8 @@ package final class Export {
         let evictions = redis.evictions
         // Logouts come first, because a full memory may stop the copying.
         try await deleteSurplus()
-        let total = try await here.reading { reader throws(ProbeError) in try await reader.count() }
+        let total = try await here.retrying { reader throws(ProbeError) in try await reader.count()
+        }
         var position = "0"
         repeat {
             let page = try await pageHere(from: position)
@@ -71,7 +72,7 @@ package final class Export {
     private func pageHere(from position: String) async throws(ProbeError)
         -> (keys: Words, next: String)
     {
-        try await here.reading { reader throws(ProbeError) in
+        try await here.retrying { reader throws(ProbeError) in
             try await reader.page(from: position, matching: pattern)
         }
     }
@@ -84,7 +85,7 @@ package final class Export {
             repeat {
                 let page = try await redis.names(of: shard, from: position, matching: pattern)
                 guard replaces || page.keys.isEmpty else { throw refusal(Self.notEmpty) }
-                let gone = try await here.reading { reader throws(ProbeError) in
+                let gone = try await here.retrying { reader throws(ProbeError) in
                     try await reader.missing(page.keys)
                 }
                 try await write(gone.map { ($0, [words("DEL", [$0])]) })
@@ -114,7 +115,7 @@ package final class Export {
         var (left, problem) = (keys, "")
         for _ in 0..<Self.reads where !left.isEmpty {
             let names = left
-            let values = try await here.reading { reader throws(ProbeError) in
+            let values = try await here.retrying { reader throws(ProbeError) in
                 try await reader.read(names)
             }
             var steps: [(key: [UInt8], commands: [Words])] = []

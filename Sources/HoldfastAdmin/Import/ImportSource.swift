@@ -129,11 +129,10 @@ final class ImportSource {
     func page(of shard: Int, from cursor: String, matching pattern: String) async throws(ProbeError)
         -> (keys: Words, values: [StoredKey], next: String)
     {
-        let page = try await shards[shard].reader.page(from: cursor, matching: pattern)
-        let keys = page.keys.filter { owner(of: $0) == shard }
+        let (keys, next) = try await names(of: shard, from: cursor, matching: pattern)
         let values = try await shards[shard].reader.read(keys)
         try await verify(shard)
-        return (keys, values, page.next)
+        return (keys, values, next)
     }
 
     func names(of shard: Int, from cursor: String, matching pattern: String)

@@ -208,28 +208,25 @@ final class ImportTarget {
         return reply
     }
 
-    /// Returns the result of some reads, if need be from another node.
-    func reading<Value>(_ body: (KeyReader) async throws(ProbeError) -> Value)
-        async throws(ProbeError) -> Value
-    {
+    /// Returns the result of some requests, if need be from another node. The last attempt's result
+    /// counts even if it is not `isFinal`.
+    func retrying<Value>(
+        until isFinal: (Value) -> Bool = { _ in true },
+        _ body: (KeyReader) async throws(ProbeError) -> Value
+    ) async throws(ProbeError) -> Value {
         for attempt in 1..<Self.attempts {
-            if let value = try? await body(reader) { return value }
+            if let value = try? await body(reader), isFinal(value) { return value }
             reader = try await Self.connect(cluster, database, application, first: attempt)
         }
         return try await body(reader)
     }
 
     private func send(_ commands: [Words]) async throws(ProbeError) -> [RESPValue] {
-        for attempt in 1..<Self.attempts {
-            if let replies = try? await reader.send(commands),
-                !replies.contains(where: {
-                    ["UNAVAILABLE", "OVERLOADED"].contains($0.asError?.code)
-                })
-            {
-                return replies
-            }
-            reader = try await Self.connect(cluster, database, application, first: attempt)
+        func isServed(_ replies: [RESPValue]) -> Bool {
+            !replies.contains { ["UNAVAILABLE", "OVERLOADED"].contains($0.asError?.code) }
         }
-        return try await reader.send(commands)
+        return try await retrying(until: isServed) { reader throws(ProbeError) in
+            try await reader.send(commands)
+        }
     }
 }

@@ -60,6 +60,7 @@ struct CanStop: AsyncParsableCommand {
                 reported = finding.obstacles
                 reportError("waiting: \(reported.joined(separator: "; "))")
             }
+            // Waits for this node's turn, so that no two nodes pass the check together.
             try await Task.sleep(for: turns.pause(atMilliseconds: WallClock.microseconds() / 1_000))
             finding = await check(known)
             isWaiting =

@@ -3,10 +3,8 @@
 import ArgumentParser
 import Bytes
 import ClusterStatus
-import Glibc
 import HoldfastAdmin
 import NodeBasics
-import UnixSignals
 
 struct ExportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -104,13 +102,9 @@ struct ExportCommand: AsyncParsableCommand {
         (tls.authority, tls.name) = (targetCa, targetName)
         (tls.certificate, tls.key) = (targetCert, targetKey)
         let known = await cluster.discover()
-        let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
-        let signalHandler = Task { [dryRun] in
-            for await signal in signals {
-                reportError(dryRun ? "interrupted" : "interrupted; \(Self.advice)")
-                _exit(128 + signal.rawValue)
-            }
-        }
+        let signalHandler = await exitAtSignal(
+            saying: dryRun ? "interrupted" : "interrupted; \(Self.advice)"
+        )
         defer { signalHandler.cancel() }
         var bar = ProgressBar()
         let export: Export

@@ -138,13 +138,7 @@ struct ImportCommand: AsyncParsableCommand {
         if let sourcePasswordFile { url?.use(password: readPassword(sourcePasswordFile)) }
         let known = await cluster.discover()
         let chosen = await cluster.application(application, in: known)
-        let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
-        let signalHandler = Task {
-            for await signal in signals {
-                reportError("interrupted; \(Self.resumeAdvice)")
-                _exit(128 + signal.rawValue)
-            }
-        }
+        let signalHandler = await exitAtSignal(saying: "interrupted; \(Self.resumeAdvice)")
         defer { signalHandler.cancel() }
         var bar = ProgressBar()
         let report: Import.Report
@@ -244,6 +238,17 @@ extension ClusterOptions {
             return try await Users(of: known).list().first { $0.name == name }?.application
         } catch {
             fail(.unavailable("cannot find the application of '\(name)': \(error)"))
+        }
+    }
+}
+
+/// Ends the process with a message at SIGINT or SIGTERM, until the task is cancelled.
+func exitAtSignal(saying text: String) async -> Task<Void, Never> {
+    let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
+    return Task {
+        for await signal in signals {
+            reportError(text)
+            _exit(128 + signal.rawValue)
         }
     }
 }
