@@ -192,13 +192,13 @@ extension ClusterStatus {
         if let ahead = members.map(\.loggedSecondsAhead).max(), ahead >= secondsMin {
             warnings.append(
                 "the cluster's time is \(ahead) s ahead of the clocks, so dates are wrong: see "
-                    + "docs/operations/start.md"
+                    + "docs/operations/clocks.md"
             )
         }
         if let behind = members.map(\.loggedSecondsBehind).max(), behind >= secondsMin {
             warnings.append(
                 "the cluster's time is \(behind) s behind the clocks, so timeouts take half as "
-                    + "long until it has caught up: see docs/operations/start.md"
+                    + "long until it has caught up: see docs/operations/clocks.md"
             )
         }
         if let apart = members.map(\.clockDisputeSeconds).max(), apart >= secondsMin {

@@ -120,7 +120,7 @@ package struct Checkup {
             return add(
                 .failures,
                 "Fewer than three nodes have each session, so one failure stops the cluster",
-                "Start more nodes as docs/operations/grow.md says, and add each",
+                "Start more nodes as docs/operations/members.md says, and add each",
                 "holdfast members add --node NAME"
             )
         }
@@ -140,7 +140,7 @@ package struct Checkup {
                 "A majority depends on \(place), so its failure stops the cluster or a part of it",
                 isPlaced
                     ? "Run nodes in three zones, and spread the groups"
-                    : "Move a node elsewhere (docs/operations/replace.md). Stop it only if this "
+                    : "Move a node elsewhere (docs/operations/members.md). Stop it only if this "
                         + "passes",
                 tool(isPlaced ? "rebalance" : "can-stop NODE")
             )

@@ -104,7 +104,7 @@ package struct Rebalance {
             let zones = Set(ids.map { configuration.node($0)?.zone ?? "\($0)" })
             let isShort = zones.count < configuration.replicas ?? 0
             throw RebalanceError(
-                "\(error)" + (isShort ? "; add a node first (docs/operations/grow.md)" : "")
+                "\(error)" + (isShort ? "; add a node first (docs/operations/members.md)" : "")
             )
         }
         bytes = groups.map(\.bytes)

@@ -18,7 +18,7 @@ struct ClockWatch {
             """
         case apart = """
             the cluster's time differs from the machines' clocks, and approaches them slowly. See \
-            "Clocks" in docs/operations/start.md
+            docs/operations/clocks.md
             """
     }
 

@@ -467,7 +467,7 @@ package struct NodeRecovery {
                 .configuration(
                     "\(directory) is new, and the nodes without 'join: true' cannot start a "
                         + "cluster: \(error). If this node has lost its disk, give it a new 'id' "
-                        + "and 'join: true': see docs/operations/replace.md"
+                        + "and 'join: true': see docs/operations/members.md"
                 )
             )
         }

@@ -204,7 +204,7 @@ private final class Site {
         try distributeAuthorities()
     }
 
-    /// replace.md: n4, with its own addresses, replaces n3.
+    /// members.md: n4, with its own addresses, replaces n3.
     func replaceNode() async throws {
         let entries = text("grown.yaml").components(separatedBy: "  - name: ")
         #expect(try cluster.terminate("n3") == 0)

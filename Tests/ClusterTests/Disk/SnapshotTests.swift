@@ -142,7 +142,7 @@ struct SnapshotTests {
         }
     }
 
-    /// Follows docs/operations/replace.md, the hardest way: the new node replaces the old in the
+    /// Follows docs/operations/members.md, the hardest way: the new node replaces the old in the
     /// configuration, with the same addresses.
     @Test("a node that lost its disk is refused under its old id, and replaced under a new one")
     func lostDisk() async throws {

@@ -15,7 +15,7 @@ def join(cluster: Cluster, start: str, add: str, flags: str = "") -> Node:
     return node
 
 
-@runbook("grow")
+@runbook("members#Add a node")
 def add_node(cluster: Cluster, start: str, add: str) -> None:
     cluster.begin()
     for flags, role in (("", "voter"), ("--learner", "learner")):
@@ -26,7 +26,7 @@ def add_node(cluster: Cluster, start: str, add: str) -> None:
     cluster.run(add, n4=node.name)
 
 
-@runbook("shrink", "grow")
+@runbook("members#Remove a node", "members#Add a node")
 def remove_node(cluster: Cluster, remove: str, start: str, add: str) -> None:
     cluster.begin()
     node = cluster.nodes[3] if cluster.is_placed else join(cluster, start, add)
@@ -42,7 +42,7 @@ def remove_node(cluster: Cluster, remove: str, start: str, add: str) -> None:
     cluster.run(add)
 
 
-@runbook("replace")
+@runbook("members#Replace a node")
 def new_machine(cluster: Cluster, start: str, replace: str) -> None:
     cluster.begin()
     old = cluster.nodes[2]
@@ -58,7 +58,7 @@ def new_machine(cluster: Cluster, start: str, replace: str) -> None:
     cluster.retire(old)
 
 
-@runbook("replace#The same name on a new disk")
+@runbook("members#The same name on a new disk")
 def same_name(cluster: Cluster, replace: str) -> None:
     cluster.begin()
     # The second loss meets a configuration in which a member has kept `join: true`.
@@ -76,7 +76,7 @@ def same_name(cluster: Cluster, replace: str) -> None:
         cluster.check()
 
 
-@runbook("placement", "placement#Shrink, or replace a node", "grow", "shrink")
+@runbook("placement", "placement#Shrink, or replace a node", "members#Add a node", "members#Remove a node")
 def grow_and_drain(cluster: Cluster, dry_run: str, rebalance: str, drain: str, start: str, add: str, remove: str) -> None:
     cluster.begin()
     if not cluster.is_placed:
