@@ -7,7 +7,7 @@ resources: [services.yaml, statefulset.yaml, budget.yaml, backup.yaml, logouts.y
 images:
   # Add 'newName' with the image's name in your registry.
   - name: holdfast
-    newTag: 0.4.0
+    newTag: 0.5.0
 configMapGenerator:
   - name: holdfast
     files: [holdfast.yaml]
