@@ -17,7 +17,7 @@ EXCLUDED = {
     "backup-service": "needs machines with systemd: scripts/package --test disaster runs its commands",
     "containers": "needs an image and a container runtime: see scripts/package --test",
     "erasure": "needs unencrypted disks to search: scripts/prove places runs its commands",
-    "install": "needs machines with apt and systemd: see scripts/package --test",
+    "install": "except 'Start the nodes', needs machines with apt and systemd: see scripts/package --test",
     "kubernetes": "needs kubelets: scripts/package --test kubernetes follows its steps",
     "monitoring#Prometheus": "configures Prometheus, not a cluster",
 }

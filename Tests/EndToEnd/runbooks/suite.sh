@@ -6,7 +6,7 @@
 # nodes, and on six with 'replicas'. Then checks what the page promises, and the logins and logouts from before. See
 # docs/internals/reliability.md.
 #
-#   PAGE      a page such as 'replace', or one of its runbooks such as 'replace.same_name' (default: all)
+#   PAGE      a page such as 'members', or one of its runbooks such as 'members.same_name' (default: all)
 #   --nodes   uses only this cluster
 #   --check   starts nothing, and fails if a page has code that is neither run nor excluded with a reason
 #

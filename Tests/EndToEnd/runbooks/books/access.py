@@ -23,12 +23,12 @@ def become_operator(cluster: Cluster) -> None:
     cluster.client.login = ("ops", password(cluster.run("holdfast users add ops --role operator")))
 
 
-@runbook("start", "overview#See the state", "monitoring")
+@runbook("install#Start the nodes", "overview#See the state", "monitoring")
 def new_cluster(cluster: Cluster, init: str, start: str, ready: str, add_user: str, *others: str) -> None:
     hosts = {f"db{n + 1}.example.com": node.host for n, node in enumerate(cluster.nodes[:3])}
     flags = [node.host for node in cluster.nodes[3:]] + ["--directory . --data data"]
     if cluster.is_placed:
-        flags += [inline("start", "--replicas"), inline("start", "--zones")]
+        flags += [inline("install", "--replicas"), inline("install", "--zones")]
     cluster.run(init, " ".join(flags), **hosts)
     (cluster.folder / "holdfast.yaml").rename(cluster.folder / "CONFIG")
     for node in cluster.nodes:

@@ -6,6 +6,8 @@ from machines import GROUPS, Cluster, Node
 from pages import runbook
 from shell import expect
 
+PREPARE = "members#Prepare a new node"
+
 
 def join(cluster: Cluster, start: str, add: str, flags: str = "") -> Node:
     node = cluster.add_node()
@@ -15,7 +17,7 @@ def join(cluster: Cluster, start: str, add: str, flags: str = "") -> Node:
     return node
 
 
-@runbook("members#Add a node")
+@runbook(PREPARE, "members#Add a node")
 def add_node(cluster: Cluster, start: str, add: str) -> None:
     cluster.begin()
     for flags, role in (("", "voter"), ("--learner", "learner")):
@@ -26,7 +28,7 @@ def add_node(cluster: Cluster, start: str, add: str) -> None:
     cluster.run(add, n4=node.name)
 
 
-@runbook("members#Remove a node", "members#Add a node")
+@runbook("members#Remove a node", PREPARE, "members#Add a node")
 def remove_node(cluster: Cluster, remove: str, start: str, add: str) -> None:
     cluster.begin()
     node = cluster.nodes[3] if cluster.is_placed else join(cluster, start, add)
@@ -42,7 +44,7 @@ def remove_node(cluster: Cluster, remove: str, start: str, add: str) -> None:
     cluster.run(add)
 
 
-@runbook("members#Replace a node")
+@runbook(PREPARE, "members#Replace a node")
 def new_machine(cluster: Cluster, start: str, replace: str) -> None:
     cluster.begin()
     old = cluster.nodes[2]
@@ -52,8 +54,8 @@ def new_machine(cluster: Cluster, start: str, replace: str) -> None:
     new = cluster.add_node()
     new.zone = old.zone
     cluster.configure()
-    cluster.start(new, start, named="n6")
-    cluster.run(replace, n6=new.name)
+    cluster.start(new, start, named="n4")
+    cluster.run(replace, n4=new.name)
     expect(cluster.roles(new.id) == roles, "the new node has exactly the groups of the old one")
     cluster.retire(old)
 
@@ -76,7 +78,7 @@ def same_name(cluster: Cluster, replace: str) -> None:
         cluster.check()
 
 
-@runbook("placement", "placement#Shrink, or replace a node", "members#Add a node", "members#Remove a node")
+@runbook("placement", "placement#Shrink, or replace a node", PREPARE, "members#Add a node", "members#Remove a node")
 def grow_and_drain(cluster: Cluster, dry_run: str, rebalance: str, drain: str, start: str, add: str, remove: str) -> None:
     cluster.begin()
     if not cluster.is_placed:
