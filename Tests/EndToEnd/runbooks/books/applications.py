@@ -31,7 +31,7 @@ def life(cluster: Cluster, add: str, add_user: str, show: str, remove_user: str,
     expect("shop" not in cluster.run(show), "the application is gone")
 
 
-@runbook("applications#Databases and channels")
+@runbook("applications#Move a database")
 def existing_database(cluster: Cluster, add: str) -> None:
     cluster.begin()
     become_operator(cluster)

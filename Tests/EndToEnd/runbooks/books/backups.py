@@ -63,7 +63,7 @@ def several_backups(cluster: Cluster, backup: str, verify: str) -> None:
     expect(f"{len(cluster.client.live)} sessions" in cluster.run(verify, FILE=files[-1]), "the backup has all sessions")
 
 
-@runbook("backup#Sessions that ended after the backup", "backup#Backup")
+@runbook("backup#Keep a list of logouts", "backup#Backup")
 def later_logouts(cluster: Cluster, follow: str, backup: str) -> None:
     cluster.begin()
     cluster.background(follow, cluster.folder / "events.log")
