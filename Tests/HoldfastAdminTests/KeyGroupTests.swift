@@ -8,6 +8,14 @@ import Testing
 
 @testable import HoldfastAdmin
 
+private let nativeID = String(
+    decoding: SessionID.mint(
+        randomBytes: Array(repeating: 7, count: SessionID.randomByteCount),
+        slot: 1
+    ).ascii,
+    as: UTF8.self
+)
+
 @Suite("Keys without a rule")
 struct KeyGroupTests {
     /// In the patterns, `*` stands for a random id, and `?` for the key's number.
@@ -67,7 +75,8 @@ struct KeyGroupTests {
             ("session-count:", "string", -1, "17", true), ("a:", "string", 30, "token", true),
             ("a:Lock:", "string", 3_600, "token", true), ("a:", "set", -1, "id", true),
             ("clock:", "string", 3_600, "a", false), ("mutex:", "string", 3_600, "a", true),
-            ("sess-", "string", 200, "a", false),
+            ("sess-", "string", 200, "a", false), ("adopted:", "string", 3_600, nativeID, true),
+            ("a:", "string", 3_600, nativeID + "a", false),
         ] as [(String, String, Int64, String, Bool)]
     )
     func explanations(

@@ -1,6 +1,8 @@
 // Sorts the keys that no rule covers by their prefixes, and tells from a few examples whether a
 // group may hold sessions. A key's name can be a session's id, so a prefix has only short words.
 
+import HoldfastWire
+
 struct KeyGroup: Sendable {
     /// What a few reads show of a key.
     struct Example {
@@ -61,7 +63,8 @@ struct KeyGroup: Sendable {
         return numbers.count <= 1 && numbers.joined().count <= 4 ? end + 1 : nil
     }
 
-    /// Whether most examples are locks, counters, indexes, or about to end.
+    /// Whether most examples are locks, counters, indexes, about to end, or hold the id of a
+    /// native session, whose logout needs no rule.
     func isExplained(by examples: [Example]) -> Bool {
         // Such a session may be brief, or hold just the number of its user.
         let isNamedSession = hasIDs && prefix.lowercased().contains("sess")
@@ -73,7 +76,8 @@ struct KeyGroup: Sendable {
                 Int64(String(decoding: $0, as: UTF8.self)) != nil
             }
             let isBrief = 0...Self.briefMilliseconds ~= key.milliseconds
-            return isLock || !["string", "hash"].contains(key.type)
+            let isNative = key.values.count == 1 && SessionID(parsing: key.values[0]) != nil
+            return isLock || isNative || !["string", "hash"].contains(key.type)
                 || (isNamedSession ? isCounter && key.milliseconds < 0 : isCounter || isBrief)
         }
         return 2 * explained > examples.count

@@ -85,8 +85,10 @@ struct KeySample {
             case .integer(let milliseconds) = try await connection.ask("PTTL", name)
         else { return nil }
         var example = KeyGroup.Example(name: key, type: type, milliseconds: milliseconds)
+        // One byte more than an id has, so that a longer value is not taken for one.
+        let last = "\(SessionID.byteCount)"
         if type == "string",
-            case .bulk(let start) = try await connection.ask("GETRANGE", name, "0", "20")
+            case .bulk(let start) = try await connection.ask("GETRANGE", name, "0", last)
         {
             example.values = [start]
         } else if type == "hash",

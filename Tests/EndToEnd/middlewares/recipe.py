@@ -95,6 +95,25 @@ def check_older_login(site: Site) -> None:
     expect_devices(name)
 
 
+def check_unsaved_id(site: Site) -> None:
+    """The first request has adopted an older login, but the stored session lacks the id."""
+    name = new_name()
+    laptop = device(site, name, "laptop", "/login")
+    elsewhere = copy.deepcopy(laptop)
+    elsewhere.headers = {"User-Agent": "phone", "X-Forwarded-For": ADDRESSES["phone"]}
+    with laptop.held_request(site.folder):
+        expect(is_valid(elsewhere), "an older login ends if it changes its address before its id is saved")
+    expect(is_valid(laptop), "an older login ends after its id is saved")
+    expect_devices(name, "laptop")
+
+
+def check_parallel_adoption(site: Site) -> None:
+    laptop = device(site, new_name(), "laptop", "/login")
+    laptop.count_in_parallel()
+    expect_devices(laptop.name, "laptop")
+    expect(is_valid(laptop), "parallel requests of an older login log it out")
+
+
 def check_error(site: Site, login: str) -> None:
     """Holdfast refuses an address that is too long. That fails VALIDATE, or after an older login CREATE."""
     user = device(site, new_name(), "phone", login)
@@ -122,4 +141,6 @@ def check(site: Site) -> None:
             check_logout(site, login, slow_path)
         check_error(site, login)
     check_older_login(site)
+    check_unsaved_id(site)
+    check_parallel_adoption(site)
     check_theft(site)

@@ -53,6 +53,6 @@ app.get("/slow", async (request, response, next) => {
   request.session.regenerate((error) => (error ? next(error) : save()));
 });
 app.get("/everywhere", (request, response, next) => {
-  send("REVOKEALL", request.session.user).then(() => response.end(), next);
+  send("SESSION", "REVOKEALL", request.session.user).then(() => response.end(), next);
 });
 app.listen(Number(process.argv[2]), "127.0.0.1");

@@ -66,7 +66,7 @@ $app['router']->middleware($middleware)->group(function ($router) {
         }
     });
     $router->get('/everywhere', function (Request $request) {
-        NativeSession::send('REVOKEALL', $request->session()->get(USER));
+        NativeSession::send('SESSION', 'REVOKEALL', $request->session()->get(USER));
     });
 });
 try {
