@@ -162,7 +162,7 @@ struct EventLog: Sendable {
         log.keepsRareEvents = keepsRareEvents
         for events in chunks[..<thinnedCount].lazy.map({ $0.events }) {
             let kept = events.filter(isKept)
-            if !kept.isEmpty { log.insert(Chunk(kept[...]), at: log.chunks.count) }
+            if !kept.isEmpty { log.append(Chunk(kept[...])) }
         }
         for event in chunks[thinnedCount...].lazy.flatMap(\.events) where isKept(event) {
             log.nextID = event.id
@@ -172,8 +172,10 @@ struct EventLog: Sendable {
     }
 
     private mutating func replace(_ number: Int, with events: ArraySlice<SessionEvent>) {
-        remove(number)
-        insert(Chunk(events), at: number)
+        let (old, new) = (chunks[number], Chunk(events))
+        chunks[number] = new
+        subtract(old, at: number)
+        add(new)
     }
 
     private mutating func dropOldestChunk() {
@@ -181,16 +183,21 @@ struct EventLog: Sendable {
         remove(0)
     }
 
-    private mutating func insert(_ chunk: Chunk, at number: Int) {
-        chunks.insert(chunk, at: number)
+    private mutating func append(_ chunk: Chunk) {
+        chunks.append(chunk)
+        add(chunk)
+    }
+
+    private mutating func remove(_ number: Int) { subtract(chunks.remove(at: number), at: number) }
+
+    private mutating func add(_ chunk: Chunk) {
         byteCount += chunk.bytes.count
         digest &+= chunk.digest
         guard chunk.lastID <= lastDroppedID else { return }
         (thinnedCount, thinnedBytes) = (thinnedCount + 1, thinnedBytes + chunk.bytes.count)
     }
 
-    private mutating func remove(_ number: Int) {
-        let chunk = chunks.remove(at: number)
+    private mutating func subtract(_ chunk: Chunk, at number: Int) {
         byteCount -= chunk.bytes.count
         digest &-= chunk.digest
         guard number < thinnedCount else { return }
@@ -272,7 +279,7 @@ extension EventLog {
         guard previousID < chunk.firstID, chunk.lastID <= lastID else {
             throw .invalid("events out of order")
         }
-        insert(chunk, at: chunks.count)
+        append(chunk)
         guard byteCount - thinnedBytes <= Limits.eventLogBytes, byteCount <= Self.bytesMax else {
             throw .tooLarge(byteCount)
         }
