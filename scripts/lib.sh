@@ -61,17 +61,15 @@ build() {
     SWIFT_DETERMINISTIC_HASHING=1 swift build --scratch-path "$BUILD_DIR" ${HOLDFAST_BUILD_FLAGS:-} "$@"
 }
 
-# build_debug ARGUMENTS OF swift build: leaves out what only editors, debuggers and the compiler's authors use. SwiftPM looks
-# for tests in the index, so Swift modules still write theirs. Huge pages spare the compilers most page faults.
+# build_debug ARGUMENTS OF swift build: without debug information, and with precompiled headers. Each of BoringSSL's 500
+# files would otherwise parse these, which takes nearly half of their time.
 build_debug() {
-    local parts=$BUILD_DIR/debug-parts programs linker=()
-    mkdir -p "$parts"
-    precompile_headers "$parts" -O0 && programs=$(build --show-bin-path "$@") || return
-    [ ! -x "$(toolchain_programs)/ld.lld" ] || linker=(-Xswiftc -use-ld=lld)
-    GLIBC_TUNABLES=glibc.malloc.hugetlb=1 build -debug-info-format none --disable-index-store \
-        -Xswiftc -index-store-path -Xswiftc "$programs/index/store" -Xswiftc -index-ignore-system-modules \
-        -Xswiftc -Xfrontend -Xswiftc -sil-verify-none -Xswiftc -Xfrontend -Xswiftc -disable-llvm-verify \
-        -Xcxx -include-pch -Xcxx "$parts/standard.pch" "${linker[@]}" "$@"
+    local headers=$BUILD_DIR/standard
+    printf '#include <%s>\n' algorithm array atomic iterator limits memory new optional string string_view \
+        type_traits utility variant | write_if_changed "$headers.h"
+    clang -x c++-header -std=c++17 -O0 -fblocks -fPIC -fpch-instantiate-templates -Xclang -fno-pch-timestamp \
+        "$headers.h" -o - | write_if_changed "$headers.pch" || return
+    build -debug-info-format none -Xcxx -include-pch -Xcxx "$headers.pch" "$@"
 }
 
 # build_tests [TARGET...]: builds these test targets and programs, by default all. All choices share their compiled modules.
@@ -107,15 +105,13 @@ build_release() {
     ld -r --whole-archive "$(clang -print-file-name=libjemalloc_pic.a)" -o "$parts/jemalloc.o" || return
     # The linker finds these before the shared libraries, which the machines of a cluster may not have.
     ln -sf "$(clang -print-file-name=libyaml.a)" "$(clang -print-file-name=liblua5.4.a)" "$parts/" || return
-    precompile_headers "$parts" -O2 || return
     if install_frontend "$parts" >"$parts/frontend.log" 2>&1; then
         frontend=(-Xswiftc -driver-use-frontend-path -Xswiftc "$parts/bin/swift-frontend")
     else
         say "warning: this toolchain refuses scripts/swift-frontend, so the build takes longer; see $parts/frontend.log"
     fi
     build -Xswiftc -cross-module-optimization -c release --static-swift-stdlib --disable-default-traits \
-        -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$parts/jemalloc.o" -Xswiftc "-L$parts" \
-        -Xcxx -include-pch -Xcxx "$parts/standard.pch" "${frontend[@]}" "$@"
+        -Xswiftc -enforce-exclusivity=unchecked -Xlinker "$parts/jemalloc.o" -Xswiftc "-L$parts" "${frontend[@]}" "$@"
 }
 
 # toolchain_programs: prints the directory of the compiler. The swiftc in PATH may be a link or a proxy.
@@ -131,41 +127,22 @@ install_frontend() {
         && swiftc -driver-use-frontend-path "$1/bin/swift-frontend" -static-stdlib - -o "$1/probe" <<<'print(1)'
 }
 
-# precompile_headers DIR -OLEVEL: writes DIR/standard.pch. Each of BoringSSL's 500 files would otherwise parse these headers,
-# which takes a quarter of their time.
-precompile_headers() {
-    printf '#include <%s>\n' algorithm array atomic iterator limits memory new optional string string_view \
-        type_traits utility variant | write_if_changed "$1/standard.h"
-    clang -x c++-header -std=c++17 "$2" -fblocks -fPIC -fpch-instantiate-templates -Xclang -fno-pch-timestamp \
-        "$1/standard.h" -o - | write_if_changed "$1/standard.pch"
-}
-
 # write_if_changed FILE: writes standard input to FILE. An unchanged file keeps its time, so nothing is compiled again.
 write_if_changed() {
     cat >"$1.new" && [ -s "$1.new" ] || return
     if cmp -s "$1.new" "$1"; then rm "$1.new"; else mv "$1.new" "$1"; fi
 }
 
-# quietly LOG COMMAND...: runs a build with its output in LOG. Shows one line of progress on a terminal, and the errors
-# if the build fails.
+# quietly LOG COMMAND...: runs a build with its output in LOG. Shows its progress, and the errors if it fails.
 quietly() {
-    local log=$1 started=$SECONDS ticker='' status=0
+    local log=$1 started=$SECONDS ticker status=0
     shift
     : >"$log"
-    if [ -t 2 ]; then
-        # Also ends if this script is killed.
-        while kill -0 $$ 2>/dev/null; do
-            printf '\r%d:%02d  %.60s\033[K' $(((SECONDS - started) / 60)) $(((SECONDS - started) % 60)) \
-                "$(grep -E '^(\[.*\] (Compiling|Linking)|Fetching|Computing)' "$log" | tail -n 1)"
-            sleep 1
-        done >&2 &
-        ticker=$!
-    fi
+    show_progress "$log" >&2 &
+    ticker=$!
     "$@" >>"$log" 2>&1 || status=$?
-    if [ -n "$ticker" ]; then
-        kill "$ticker" && wait "$ticker" || true
-        printf '\r\033[K' >&2
-    fi
+    kill "$ticker" && wait "$ticker" || true
+    [ ! -t 2 ] || printf '\r\033[K' >&2
     if [ "$status" -eq 0 ]; then
         say "built in $(((SECONDS - started) / 60)) min $(((SECONDS - started) % 60)) s"
     else
@@ -173,6 +150,20 @@ quietly() {
         say "error: the build failed; its log: $log"
     fi
     return "$status"
+}
+
+# show_progress LOG: rewrites one line on a terminal, and otherwise prints one each minute. Also ends if the script is killed.
+show_progress() {
+    local seconds=0 started=$SECONDS shown=0 format='%d:%02d  %.60s\n' every=60
+    [ ! -t 1 ] || format='\r%d:%02d  %.60s\033[K' every=1
+    while sleep 1 >/dev/null 2>&1 && kill -0 $$ 2>/dev/null; do
+        seconds=$((SECONDS - started))
+        [ $((seconds / every)) -gt "$shown" ] || continue
+        shown=$((seconds / every))
+        # shellcheck disable=SC2059
+        printf "$format" $((seconds / 60)) $((seconds % 60)) \
+            "$(grep -E '^(\[.*\] (Compiling|Linking)|Fetching|Computing)' "$1" | tail -n 1)"
+    done
 }
 
 # Names the checkout that the programs in BUILD_DIR were built from, and is as old as that build's start.
@@ -190,6 +181,13 @@ need_binaries() { [ -x "$BIN/holdfastd" ] && [ -x "$BIN/holdfast" ] || build_bin
 need_current_binaries() {
     need_binaries
     [ -n "${HOLDFAST_BIN:-}" ] || are_binaries_current || build_binaries
+}
+
+# use_test_binaries: builds holdfastd and holdfast as scripts/test does, which then compiles only the rest.
+use_test_binaries() {
+    [ -z "${HOLDFAST_BIN:-}" ] || return 0
+    BIN=$BUILD_DIR/debug
+    build_tests holdfast holdfastd
 }
 
 build_binaries() {
