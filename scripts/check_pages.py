@@ -16,6 +16,7 @@ Files = dict[str, str]  # path from the root -> text
 
 WIDTH = 100
 INDEX = "docs/README.md"
+DECISIONS = "docs/decisions/README.md"
 COMMANDS = "docs/reference/commands.md"
 ERRORS = "docs/reference/errors.md"
 METRICS = "docs/reference/metrics.md"
@@ -76,10 +77,10 @@ def links(path: str, text: str) -> Iterator[tuple[int, str, str]]:
 
 def check_pages(files: Files) -> Iterator[str]:
     folders = {str(folder) for path in files for folder in pathlib.PurePosixPath(path).parents}
-    indexed = {INDEX} | {target for _, target, _ in links(INDEX, files[INDEX])}
+    indexed = {INDEX} | {target for index in (INDEX, DECISIONS) for _, target, _ in links(index, files.get(index, ""))}
     for path in filter(is_page, files):
         if path.startswith("docs/") and path not in indexed:
-            yield f"{path}:1: not in {INDEX}"
+            yield f"{path}:1: not in {INDEX} or {DECISIONS}"
         for number, line in without_code_blocks(files[path]):
             width = len(LINK.sub("]", line))
             if width > WIDTH and not line.lstrip().startswith("|"):

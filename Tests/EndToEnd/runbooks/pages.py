@@ -31,7 +31,7 @@ def read_code() -> dict[str, list[str]]:
     """Returns the lines of code of each section: `page#Heading`, or `page` before the first subheading."""
     sections: dict[str, list[str]] = {}
     for path in sorted(PAGES.glob("*.md")):
-        text, section = re.sub(r"(?s)```mermaid\n.*?```", "", path.read_text()), path.stem
+        text, section = path.read_text(), path.stem
         prose = dict(without_code_blocks(text))
         for number, line in enumerate(map(str.strip, text.split("\n")), 1):
             if number in prose and line.startswith("##"):
