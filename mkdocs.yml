@@ -9,7 +9,6 @@ theme:
   name: material
   # The theme would load its fonts from the internet.
   font: false
-  palette: {primary: blue grey}
   features: [navigation.tabs, search.highlight]
 extra: {generator: false}
 extra_css: [docs/site.css]

@@ -3,6 +3,7 @@
 The site has the README and all that its links lead to. A linked source file or folder gets a page of its own, so no
 link needs the repository. The menu follows the manual's index.
 """
+import logging
 import pathlib
 import posixpath
 import re
@@ -18,9 +19,11 @@ from check_pages import CODE_SPAN, INDEX, LINK, LIST_ITEM, links, without_code_b
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 ASSETS = (".png", ".svg", ".css")
-TITLED_LINK = re.compile(r"\[([^]]+)\]" + LINK.pattern)
+TITLED_LINK = re.compile(r"\[([^]]+)" + LINK.pattern)
 # The Markdown of each page, by its name in the site.
 pages: dict[str, str] = {}
+# Otherwise mkdocs lists each page that is not in the menu.
+logging.getLogger("mkdocs").setLevel(logging.WARNING)
 
 
 def site_name(path: str) -> str:
@@ -45,10 +48,9 @@ def title(file: pathlib.Path) -> str:
     return file.read_text().split("\n")[0].lstrip("# ")
 
 
-def converted(path: str, text: str) -> str:
-    """Renames the links, and indents the contents of list items by four spaces, as Python-Markdown needs."""
+def relinked(path: str, line: str) -> str:
+    """Lets the links of a line lead to the site's pages."""
     folder = posixpath.dirname(path) or "."
-    lines, prose, margins = text.split("\n"), dict(without_code_blocks(text)), [0]
 
     def renamed(link: re.Match[str]) -> str:
         target, mark, anchor = link[1].partition("#")
@@ -56,17 +58,28 @@ def converted(path: str, text: str) -> str:
         is_local = target and (ROOT / joined).exists()
         return f"]({posixpath.relpath(site_name(joined), folder)}{mark}{anchor})" if is_local else link[0]
 
-    for index, line in enumerate(lines):
+    return LINK.sub(renamed, line)
+
+
+def converted(path: str, text: str) -> str:
+    """Translates GitHub's Markdown to Python-Markdown's, in which the contents of a list item have four spaces."""
+    prose, margins, lines = dict(without_code_blocks(text)), [0], [""]
+    is_loose = False  # whether an empty line has followed the last item
+    for number, line in enumerate(text.split("\n"), 1):
+        depth = len(margins)
         while line and len(line) - len(line.lstrip()) < margins[-1]:
             margins.pop()
-        is_prose = index + 1 in prose
-        if is_prose:
+        item = LIST_ITEM.match(line) if number in prose else None
+        if item and lines[-1] and len(margins) == depth and item[0].strip() not in ("-", "*", "1."):
+            # A sentence that ends with a number was wrapped before it.
+            line, item = line.replace(".", "\\.", 1), None
+        if number in prose:
             # In a table, GitHub needs a backslash before a bar even within code.
-            line = CODE_SPAN.sub(lambda code: code[0].replace("\\|", "|"), LINK.sub(renamed, line))
-        lines[index] = line and "    " * (len(margins) - 1) + line[margins[-1]:]
-        if is_prose and (item := LIST_ITEM.match(line)):
-            margins.append(item.end())
-    return "\n".join(lines)
+            line = CODE_SPAN.sub(lambda code: code[0].replace("\\|", "|"), relinked(path, line))
+        lines += [""] * bool(item and is_loose) + [line and "    " * (len(margins) - 1) + line[margins[-1]:]]
+        is_loose = not item and (is_loose or not line)
+        margins += [item.end()] if item else []
+    return "\n".join(lines[1:])
 
 
 def menu() -> list[Any]:
