@@ -299,10 +299,10 @@ extension UserDirectory: NodeUsers {
 }
 
 extension User {
-    /// Returns the user with only one of the passwords.
+    /// Returns only what a login depends on: one of the passwords, and the rights.
     fileprivate func login(by verifier: ArraySlice<UInt8>) -> User {
-        var login = self
-        (login.verifier, login.oldVerifier) = (verifier, nil)
+        var login = User(name: name, role: role, verifier: verifier)
+        (login.isEnabled, login.application) = (isEnabled, application)
         return login
     }
 }

@@ -116,6 +116,21 @@ struct PasswordCheckTests {
         #expect(try await logIn("shop:new") == "shop")
     }
 
+    @Test("a login outlasts the end of the other password, but not a change of rights")
+    func otherPassword() async throws {
+        var shop = Self.user("shop", "new")
+        shop.oldVerifier = Self.user("shop", "old").verifier
+        _ = users.replace(with: [shop])
+        #expect(try await logIn("shop:new") == "shop")
+        let login = try #require(users.recognize([UInt8]("shop".utf8), [UInt8]("new".utf8)))
+        (shop.replacedVerifiers, shop.oldVerifier) = ([try #require(shop.oldVerifier)], nil)
+        _ = users.replace(with: [shop])
+        #expect(users.isCurrent(login))
+        shop.isEnabled = false
+        _ = users.replace(with: [shop])
+        #expect(!users.isCurrent(login))
+    }
+
     @Test("only colons that can end a name are tried")
     func colons() throws {
         let encoded = Data(repeating: UInt8(ascii: ":"), count: 20_000).base64EncodedString()
