@@ -44,6 +44,11 @@ def python(module: str) -> Start:
     )
 
 
+def django(site: Site) -> contextlib.AbstractContextManager[object]:
+    (site.folder / "strict_sessions.py").write_text(guide.code("The session engine"))
+    return python("django_app")(site)
+
+
 def php(file: str) -> Start:
     return lambda site: site.run(
         "php", "-dopcache.enable_cli=1", "-dlog_errors=1", "-derror_log=errors.log", "-q", "-S", f"127.0.0.1:{site.port}",
@@ -124,9 +129,9 @@ class Application:
 
 
 APPLICATIONS = {
-    "django": Application(python("django_app"), ["Django"], recipe=("Python", "Django")),
-    "django-redis": Application(python("django_app"), ["django-redis"], rule_heading="Django"),
-    "django-sentinel": Application(python("django_app"), ["Sentinel"], page="reference/sentinel", rule_heading="Django"),
+    "django": Application(django, ["Django"], recipe=("Python", "Django")),
+    "django-redis": Application(django, ["django-redis"], rule_heading="Django"),
+    "django-sentinel": Application(django, ["Sentinel"], page="reference/sentinel", rule_heading="Django"),
     "flask": Application(python("flask_app"), ["Flask-Session"], recipe=("Python", "Flask")),
     "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"], recipe=("Python", "Flask")),
     "pyramid": Application(python("pyramid_app"), ["Pyramid"]),

@@ -1,5 +1,6 @@
 """The steps and the report of scripts/prove middlewares, which has the help."""
 import argparse
+import concurrent.futures
 import contextlib
 import copy
 import functools
@@ -20,6 +21,7 @@ from applications import APPLICATIONS, USERS, Site
 from compare import Servers
 from crashes import Tally, crash, under_load, upgrade
 from harness import Failed, expect, say
+from outage import Outage
 from races import Race, login_with_old_cookie, next_login
 from replays import REPLAYS, RULES
 from users import User, is_valid
@@ -187,6 +189,20 @@ class Run:
                     self.record(name, "login with the old cookie", login_with_old_cookie(new_user(name, "carol")))
                     self.check_recipe(name, title, cluster)
 
+    def outage(self, cluster: stores.Cluster, names: list[str]) -> None:
+        say("  without a majority")
+        outages = {}
+        for name in self.passing(names):
+            with self.step("before the outage", name):
+                outages[name] = Outage(new_user(name, "erin"), new_user(name, "frank"))
+        requests = [request for each in outages.values() for request in (each.view, each.log_out)]
+        with cluster.without_majority(), concurrent.futures.ThreadPoolExecutor(2 * BATCH) as pool:
+            list(pool.map(lambda request: request(), requests))
+        for name, outage in outages.items():
+            with self.step("without a majority", name):
+                for column, found in outage.outcome().items():
+                    self.record(name, column, found)
+
     def load(self, phase: str, names: list[str], disturb: Callable[[list[Tally]], None]) -> None:
         users = {}
         for name in self.passing(names):
@@ -219,6 +235,7 @@ class Run:
                 self.load("crashes", names, functools.partial(crash, cluster, nodes, sick))
             if "race" in self.options.phases and not self.options.short:
                 self.race(cluster, "holdfast", names, kills_leader=True)
+                self.outage(cluster, names)
             with self.step("the doctor", *self.passing(names)):
                 findings = json.loads(cluster.tool("doctor --json", check=False))["findings"]
                 wrong = [each["problem"] for each in findings if each["check"] in ("sessions", "rules", "setup")]

@@ -74,6 +74,15 @@ class Cluster(Nodes):
         self.restart(name)
         self.recover(name)
 
+    @contextlib.contextmanager
+    def without_majority(self) -> Iterator[None]:
+        for name in "n1", "n2":
+            self.crash(name)
+        yield
+        for name in "n1", "n2":
+            self.restart(name)
+        wait_until(self.is_ready, "the nodes are not ready after an outage")
+
     def recover(self, name: str) -> None:
         """Waits for a node after a fault, and restarts it as an upgrade does."""
         wait_until(self.is_ready, f"{name} has not caught up")

@@ -33,6 +33,7 @@ def count(request: HttpRequest) -> HttpResponse:
 
 
 def logout(request: HttpRequest) -> HttpResponse:
+    request.session.get(SESSION_KEY)  # as django.contrib.auth.logout does
     request.session.flush()
     return HttpResponse()
 
