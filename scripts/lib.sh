@@ -194,7 +194,7 @@ build_binaries() {
     [ -z "${HOLDFAST_BIN:-}" ] || die "HOLDFAST_BIN=$BIN has no holdfastd and holdfast"
     need_toolchain
     need libjemalloc-dev
-    say "building holdfastd and holdfast (from nothing, 10 to 17 minutes on two cores); log: $BUILD_DIR/build.log"
+    say "building holdfastd and holdfast (the first build takes minutes); log: $BUILD_DIR/build.log"
     mkdir -p "$BUILD_DIR"
     echo "$ROOT" >"$BUILT.new"
     (cd "$ROOT" && HOLDFAST_PROGRAMS=1 quietly "$BUILD_DIR/build.log" build_release) && mv "$BUILT.new" "$BUILT"

@@ -118,5 +118,12 @@ def on_files(files: Any, config: Any) -> Any:
     return Files(theme + [File(site_name(path), str(ROOT), config["site_dir"], False) for path in sorted(found)])
 
 
+def on_page_context(context: Any, page: Any, config: Any, nav: Any) -> None:
+    """Keeps source files out of the search, where they would outrank the guides."""
+    if not (ROOT / page.file.src_uri).exists():
+        index = config["plugins"]["search"].search_index
+        index._entries = [entry for entry in index._entries if entry["location"].split("#")[0] != page.url]
+
+
 def on_page_read_source(page: Any, config: Any) -> str:
     return pages[page.file.src_uri]
