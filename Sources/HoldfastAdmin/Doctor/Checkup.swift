@@ -140,8 +140,8 @@ package struct Checkup {
                 "A majority depends on \(place), so its failure stops the cluster or a part of it",
                 isPlaced
                     ? "Run nodes in three zones, and spread the groups"
-                    : "Move a node elsewhere (docs/operations/members.md). Stop it only if this "
-                        + "passes",
+                    : "Move nodes to other hosts (docs/operations/members.md). Before you stop "
+                        + "one, check that the others can spare it",
                 tool(isPlaced ? "rebalance" : "can-stop NODE")
             )
         }
@@ -243,8 +243,8 @@ package struct Checkup {
         if ages[1] > Self.listSecondsMax {
             add(
                 .logouts,
-                "No list of logouts is current, so a restore must end all sessions, or "
-                    + "revives ended ones",
+                "No list of logouts is kept beside the backups. After a restore, you must log "
+                    + "everybody out, or ended sessions work again",
                 remedy,
                 "systemctl enable --now holdfast-logouts.service"
             )
