@@ -4,6 +4,7 @@ import os
 import pathlib
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -35,12 +36,15 @@ class Backends:
         secret = self.folder.parent / f"{self.user}.password"
         location = f"{self.user}:{secret.read_text().strip()}@127.0.0.1:7201/{self.database}"
         (self.folder / "settings").write_text(code("Django").replace("127.0.0.1:6379", location))
+        (self.folder / "strict_sessions.py").write_text(code("The session engine"))
+        # Today's example sends members that the earlier release refuses.
+        backend = subprocess.check_output(["git", "-C", ROOT, "show", "61faa5b:docs/examples/Phones/backend.py"])
+        (self.folder / "backend.py").write_bytes(backend)
         login = {"HOLDFAST_USER": self.user, "HOLDFAST_PASSWORD_FILE": str(secret), "PORT": str(8080 + self.database)}
         with (
             running(self.folder, 8000 + self.database, "gunicorn", "--bind", self.web.removeprefix("http://"),
                     "--pythonpath", ROOT / "Tests/EndToEnd/middlewares/apps", "django_app:application"),
-            running(self.folder, 8080 + self.database, "python3", ROOT / "docs/examples/Phones/backend.py",
-                    env=os.environ | login),
+            running(self.folder, 8080 + self.database, "python3", "backend.py", env=os.environ | login),
         ):
             yield
 

@@ -83,5 +83,6 @@ class Shell:
         """Starts a line in the background. `limits` are flags of prlimit."""
         *shell, line = self.command(self.use(line), programs)
         with open(log, "ab") as file:
-            command = ["prlimit", "--core=0", *limits.split(), *shell, f"exec {line}"]
+            # Each arena of glibc's allocator, which a release from git has, takes 64 MiB of a limited address space.
+            command = ["prlimit", "--core=0", *limits.split(), *shell, f"export MALLOC_ARENA_MAX=1; exec {line}"]
             return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
