@@ -1,6 +1,7 @@
 // Kills nodes under clients that do not retry: at a standalone port, through the Sentinel ports,
 // and behind haproxy with its example configuration.
 
+import Bytes
 import ClusterConfig
 import Foundation
 import TestConditions
@@ -24,7 +25,7 @@ struct FailoverTests {
                     let client = try RawClient(port: cluster.clusterPort(of: name))
                     client.send(command: ["HOLDFAST", "UPGRADE", "STATUS"])
                     client.finishSending()
-                    return client.all().contains("level\r\n:5")
+                    return client.all().contains("level\r\n:\(ClusterLevel.latest.rawValue)")
                 }
             }
             var victim = ""
