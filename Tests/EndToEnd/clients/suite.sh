@@ -17,6 +17,8 @@ tar xzf "$SUITE/released.tar.gz" -C "$TOOLS"
 mkdir -p "$TOOLS/clients-61faa5b/Sources"
 git -C "$ROOT" archive 61faa5b:docs/examples Devices Phones/main.swift | tar x -C "$TOOLS/clients-61faa5b/Sources"
 cp "$SUITE/Examples.swift" "$TOOLS/clients-61faa5b/Package.swift"
+# They cannot be changed to silence a warning, which flags might turn into an error.
+unset HOLDFAST_BUILD_FLAGS
 # In one build directory, so that their dependencies are compiled once.
 for package in 61faa5b 4c836fb dde46be/Web dde46be/App; do
     say "building clients-$package ..."
