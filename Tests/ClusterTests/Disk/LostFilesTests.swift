@@ -65,7 +65,8 @@ struct LostFilesTests {
             }
             for name in cluster.names {
                 try await cluster.wait { try cluster.ended(name) != nil }
-                #expect(try cluster.words(name).contains("nothing is lost"))
+                let log = try cluster.words(name)
+                #expect(log.contains("nothing is lost"), "\(log.suffix(1_000))")
             }
             for name in cluster.names { try cluster.start(name) }
             try await cluster.waitUntilReady()
