@@ -213,12 +213,10 @@ if Context.environment["HOLDFAST_PURE"] == "1" {
 // assertions on, because their tests are CPU-bound. Any value but 1 names the targets to keep,
 // since SwiftPM would build all tests before it runs one.
 if let chosen = Context.environment["HOLDFAST_TEST"] {
-    var optimized = needed(by: "simulate check-history TestKit")
+    let optimized = needed(by: "simulate check-history TestKit")
     var flags = words("-O -assert-config Debug")
+    // A whole module is optimized sooner than its files one by one, but a mutation changes one.
     if Context.environment["HOLDFAST_PURE"] != "1" {
-        // Optimizing these takes longer than it saves in one run of the tests.
-        optimized.subtract(words("Commands NodeCore ProxyCore Requests"))
-        // A whole module is optimized sooner than its files one by one, but a mutation changes one.
         flags += words("-wmo -disable-batch-mode -num-threads 2")
     }
     for target in package.targets where optimized.contains(target.name) {
