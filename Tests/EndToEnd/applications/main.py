@@ -10,7 +10,7 @@ import tempfile
 from collections.abc import Iterator
 
 import requests  # type: ignore[import]
-from guide import code
+from guide import code, save_session_engine
 from harness import NODES, ROOT, Nodes, configuration, expect, running, say
 
 SETTINGS = "groups: 3"
@@ -36,7 +36,7 @@ class Backends:
         secret = self.folder.parent / f"{self.user}.password"
         location = f"{self.user}:{secret.read_text().strip()}@127.0.0.1:7201/{self.database}"
         (self.folder / "settings").write_text(code("Django").replace("127.0.0.1:6379", location))
-        (self.folder / "strict_sessions.py").write_text(code("The session engine"))
+        save_session_engine(self.folder)
         # Today's example sends members that the earlier release refuses.
         backend = subprocess.check_output(["git", "-C", ROOT, "show", "61faa5b:docs/examples/Phones/backend.py"])
         (self.folder / "backend.py").write_bytes(backend)

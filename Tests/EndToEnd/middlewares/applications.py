@@ -11,7 +11,7 @@ from typing import Any
 
 import guide
 from harness import expect, running, with_our_ports
-from users import GiteaUser, ProxyUser, User
+from users import DjangoUser, GiteaUser, ProxyUser, User
 
 APPS = pathlib.Path(__file__).resolve().parent / "apps"
 USERS = 12
@@ -45,7 +45,7 @@ def python(module: str) -> Start:
 
 
 def django(site: Site) -> contextlib.AbstractContextManager[object]:
-    (site.folder / "strict_sessions.py").write_text(guide.code("The session engine"))
+    guide.save_session_engine(site.folder)
     return python("django_app")(site)
 
 
@@ -129,9 +129,9 @@ class Application:
 
 
 APPLICATIONS = {
-    "django": Application(django, ["Django"], recipe=("Python", "Django")),
-    "django-redis": Application(django, ["django-redis"], rule_heading="Django"),
-    "django-sentinel": Application(django, ["Sentinel"], page="reference/sentinel", rule_heading="Django"),
+    "django": Application(django, ["Django"], user=DjangoUser, recipe=("Python", "Django")),
+    "django-redis": Application(django, ["django-redis"], rule_heading="Django", user=DjangoUser),
+    "django-sentinel": Application(django, ["Sentinel"], page="reference/sentinel", rule_heading="Django", user=DjangoUser),
     "flask": Application(python("flask_app"), ["Flask-Session"], recipe=("Python", "Flask")),
     "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"], recipe=("Python", "Flask")),
     "pyramid": Application(python("pyramid_app"), ["Pyramid"]),

@@ -1,4 +1,5 @@
 """Reads the settings, the rules and the tables of results from the guides."""
+import pathlib
 import re
 import shlex
 
@@ -21,6 +22,11 @@ def under(heading: str, pattern: str, text: str) -> str:
 
 def code(heading: str, name: str = "guides/middlewares") -> str:
     return under(heading, r"^```\w*\n(.*?)^```", page(name))
+
+
+def save_session_engine(folder: pathlib.Path) -> None:
+    """Saves the module that Django's settings name."""
+    (folder / "strict_sessions.py").write_text(code("The session engine"))
 
 
 def rule(heading: str) -> list[str]:

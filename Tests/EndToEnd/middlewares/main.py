@@ -196,10 +196,12 @@ class Run:
             with self.step("before the outage", name):
                 outages[name] = Outage(new_user(name, "erin"), new_user(name, "frank"))
         requests = [request for each in outages.values() for request in (each.view, each.log_out)]
-        with cluster.without_majority(), concurrent.futures.ThreadPoolExecutor(2 * BATCH) as pool:
+        with cluster.without_majority(), concurrent.futures.ThreadPoolExecutor(3 * BATCH) as pool:
+            checks = {name: pool.submit(outage.reader.check_without_majority) for name, outage in outages.items()}
             list(pool.map(lambda request: request(), requests))
         for name, outage in outages.items():
             with self.step("without a majority", name):
+                checks[name].result()
                 for column, found in outage.outcome().items():
                     self.record(name, column, found)
 

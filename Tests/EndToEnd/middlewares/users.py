@@ -125,6 +125,9 @@ class User:
         counts = self.count_in_parallel()
         expect(counts == list(range(first, first + PARALLEL_REQUESTS)), f"parallel requests count {counts}")
 
+    def check_without_majority(self) -> None:
+        """Checks what the guide's table does not cover."""
+
 
 def is_valid(user: User) -> bool:
     """Tries the user's cookies without changing them."""
@@ -132,6 +135,26 @@ def is_valid(user: User) -> bool:
         copy.deepcopy(user).count()
         return True
     return False
+
+
+class DjangoUser(User):
+    """Also uses /aload, an async view that returns "NAME SESSION_KEY"."""
+
+    def load_async(self) -> Page:
+        return self.receive("/aload", self.send("GET", "/aload", None, {}), may_fail=True)
+
+    def check_updates(self) -> None:
+        super().check_updates()
+        key, page = self.cookies["sessionid"], self.load_async()
+        expect(page.text == f"{self.name} {key}", f"aload does not find the session: {page}")
+        stranger = DjangoUser(self.port, "stranger")
+        stranger.cookies["sessionid"] = secrets.token_hex(16)
+        page = stranger.load_async()
+        expect(page.text == "None None", f"aload does not drop an unknown session key: {page}")
+
+    def check_without_majority(self) -> None:
+        page = self.load_async()
+        expect(page.status == 500, f"aload hides the failed read: {page}")
 
 
 class ProxyUser(User):

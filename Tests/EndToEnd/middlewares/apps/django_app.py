@@ -38,6 +38,12 @@ def logout(request: HttpRequest) -> HttpResponse:
     return HttpResponse()
 
 
+async def aload(request: HttpRequest) -> HttpResponse:
+    """Uses the store only through the engine's `aload`."""
+    name = await request.session.aget(SESSION_KEY)
+    return HttpResponse(f"{name} {request.session.session_key}")
+
+
 def native_login(request: HttpRequest) -> HttpResponse:
     response = login(request)
     user_logged_in.send(None, request=request, user=None)
@@ -63,7 +69,8 @@ def everywhere(request: HttpRequest) -> HttpResponse:
     return HttpResponse()
 
 
-urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout, native_login, native_logout, slow, everywhere)]
+views = form, login, count, logout, aload, native_login, native_logout, slow, everywhere
+urlpatterns = [path(view.__name__, view) for view in views]
 settings.configure(
     SECRET_KEY="test",
     ALLOWED_HOSTS=["127.0.0.1"],
