@@ -145,7 +145,8 @@ final class Reactor: @unchecked Sendable {
 
     /// Marks the boundary between two turns, for `NodeContext.longestTurn`.
     private func measureTurn() {
-        guard let used = turnWatch.measure(at: now, steps: view.steps) else { return }
+        guard turnWatch.endTurn(at: now, steps: view.steps) else { return }
+        let used = turnWatch.longest
         node.longestTurn.withLockedValue {
             $0 = (max($0.microseconds, used.microseconds), max($0.steps, used.steps))
         }

@@ -5,23 +5,28 @@ import Glibc
 import RaftCore
 
 struct TurnWatch {
+    private(set) var longest = (microseconds: UInt64(0), steps: 0)
     private var lastReading = Instant.zero
     private var usedMicroseconds: UInt64?
-    private var usedSteps = 0
+    private var usedSteps: Int?
 
-    /// Reading the processor time takes a system call, so short turns are measured together.
+    /// Reading the processor time takes a system call, so short turns are timed together. Their
+    /// steps are never added up: those are upper bounds, and can stand for almost no time.
     private static let intervalMicroseconds: UInt64 = 2_000
 
-    /// Returns the work since the last result, if one is due. `steps` is the count since the start.
-    mutating func measure(at now: Instant, steps: Int) -> (microseconds: UInt64, steps: Int)? {
-        guard now.microseconds(since: lastReading) >= Self.intervalMicroseconds else { return nil }
-        var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        let used = UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1_000
-        defer {
-            lastReading = now
-            (usedMicroseconds, usedSteps) = (used, steps)
+    /// Ends a turn, and returns whether `longest` has grown. `steps` is the count since the start.
+    mutating func endTurn(at now: Instant, steps: Int) -> Bool {
+        let before = longest
+        longest.steps = max(longest.steps, steps &- (usedSteps ?? steps))
+        usedSteps = steps
+        if now.microseconds(since: lastReading) >= Self.intervalMicroseconds {
+            var time = timespec()
+            clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+            let used = UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1_000
+            let turn = used - min(used, usedMicroseconds ?? used)
+            longest.microseconds = max(longest.microseconds, turn)
+            (lastReading, usedMicroseconds) = (now, used)
         }
-        return usedMicroseconds.map { (used - min(used, $0), steps &- usedSteps) }
+        return longest != before
     }
 }
