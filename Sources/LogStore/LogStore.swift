@@ -129,6 +129,7 @@ package final class LogStore {
             format: DirectoryFormat(directory.path)
         )
         try snapshots.removeUnfinished()
+        for name in try snapshots.names() { snapshots.stored.record(name) }
         // The process may have crashed between renaming a snapshot and syncing the directory.
         try DataDirectory.sync(directory.snapshotsPath)
         try directory.removeDatabaseCopy()
@@ -182,20 +183,28 @@ package final class LogStore {
             }
         }
         guard !batches.isEmpty else { return }
-        try requireFirstSnapshots()
+        requireSnapshots(for: batches)
         let parts = batches.map { part($0.group, $0.batch) }
         try append(parts, "storing a batch")
         for part in parts { plan?.discardSuperseded(by: part) }
         statistics.commits += 1
     }
 
-    /// Asserts that the caller stored a snapshot of every group before the journal's first row.
-    /// Otherwise recovery would report damage. The snapshot of a later base is not checked: it may
-    /// have been deleted, and the node must then keep running to store another.
-    private func requireFirstSnapshots() throws(LogStoreError) {
-        guard last.sequence == 0 else { return }
-        let hasAll = try snapshots.names(groupCount: groupCount).allSatisfy { !$0.isEmpty }
-        precondition(hasAll, "a group's first snapshot comes before its first batch")
+    /// Asserts that the caller stored the required snapshots first: one of every group before the
+    /// journal's first row, and one that reaches each new base (the position after which a log
+    /// starts). Otherwise recovery would report damage.
+    private func requireSnapshots(for batches: [(group: GroupID, batch: PersistBatch)]) {
+        if last.sequence == 0 {
+            let hasAll = (0..<groupCount).allSatisfy {
+                snapshots.stored.newest(of: GroupID(UInt16($0))) != nil
+            }
+            precondition(hasAll, "a group's first snapshot comes before its first batch")
+        }
+        for (group, batch) in batches {
+            guard let base = batch.base else { continue }
+            let newest = snapshots.stored.newest(of: group) ?? .zero
+            precondition(newest >= base.index, "a base needs a stored snapshot")
+        }
     }
 
     /// Converts a batch into its group's part of a row, and checks that it continues the stored

@@ -21,6 +21,7 @@ package struct SnapshotFiles: Sendable {
     /// The format of the data directory; `nil` if the snapshots are outside a data directory or are
     /// only read.
     private let format: DirectoryFormat?
+    let stored = StoredSnapshots()
 
     init(
         directory: String,
@@ -184,6 +185,7 @@ package struct SnapshotFiles: Sendable {
     ) throws(LogStoreError) {
         try raiseFormat(to: level)
         try file.commit(as: name.text)
+        stored.record(name)
         for old in try names(of: name.group).dropFirst(Limits.snapshotsKept) {
             try removeFile(path(old))
         }
