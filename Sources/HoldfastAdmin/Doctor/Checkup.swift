@@ -243,8 +243,8 @@ package struct Checkup {
         if ages[1] > Self.listSecondsMax {
             add(
                 .logouts,
-                "No list of logouts is kept beside the backups. After a restore, you must log "
-                    + "everybody out, or ended sessions work again",
+                "No current list of logouts is kept beside the backups. After a restore, you must "
+                    + "log everybody out, or ended sessions work again",
                 remedy,
                 "systemctl enable --now holdfast-logouts.service"
             )

@@ -61,6 +61,12 @@ struct Doctor: AsyncParsableCommand {
                     ]
                 }
             )
+            if open.contains(where: { $0.command.firstRange(of: "systemctl") != nil }) {
+                printOutput(
+                    "'systemctl' is for nodes that systemd runs. On Kubernetes, change the chart's "
+                        + "values instead; for a local cluster, see 'scripts/cluster --help'."
+                )
+            }
             let waived = waive.filter(findings.map(\.check).contains).map(\.rawValue)
             if !waived.isEmpty { printOutput("Waived: \(waived.joined(separator: ", ")).") }
             printOutput(

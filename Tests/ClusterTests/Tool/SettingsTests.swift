@@ -64,6 +64,7 @@ struct SettingsTests {
 
             let findings = try company.tool("doctor --waive backup", exits: 1)
             #expect(findings.contains("session-keys add --preset connect-redis --database 2"))
+            #expect(findings.contains("'systemctl' is for nodes that systemd runs"))
             #expect(
                 findings.matches(of: #/\[(\w+)\] /#).map(\.1)
                     == "failures tls memory logouts sessions rules".split(separator: " ")
