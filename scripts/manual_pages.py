@@ -3,6 +3,7 @@
 The site has the README and all that its links lead to. A linked source file or folder gets a page of its own, so no
 link needs the repository. The menu follows the manual's index.
 """
+import json
 import logging
 import pathlib
 import posixpath
@@ -10,6 +11,7 @@ import re
 import subprocess
 import sys
 from typing import Any
+from urllib.parse import unquote
 
 from mkdocs.exceptions import PluginError  # type: ignore[import]
 from mkdocs.structure.files import File, Files  # type: ignore[import]
@@ -118,12 +120,15 @@ def on_files(files: Any, config: Any) -> Any:
     return Files(theme + [File(site_name(path), str(ROOT), config["site_dir"], False) for path in sorted(found)])
 
 
-def on_page_context(context: Any, page: Any, config: Any, nav: Any) -> None:
-    """Keeps source files out of the search, where they would outrank the guides."""
-    if not (ROOT / page.file.src_uri).exists():
-        index = config["plugins"]["search"].search_index
-        index._entries = [entry for entry in index._entries if entry["location"].split("#")[0] != page.url]
-
-
 def on_page_read_source(page: Any, config: Any) -> str:
     return pages[page.file.src_uri]
+
+
+def on_post_build(config: Any) -> None:
+    """Removes source files from the search, where they would outrank the guides."""
+    file = pathlib.Path(config["site_dir"], "search/search_index.json")
+    index = json.loads(file.read_text())
+    # The page of a source file or folder is PATH.html.
+    paths = (unquote(entry["location"].split("#")[0]).removesuffix(".html") for entry in index["docs"])
+    index["docs"] = [entry for entry, path in zip(index["docs"], paths, strict=True) if not (ROOT / path).exists()]
+    file.write_text(json.dumps(index))
