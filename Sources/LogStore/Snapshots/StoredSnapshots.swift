@@ -1,6 +1,6 @@
 // Remembers the newest snapshot of each group that this process has found or stored. Assertions ask
-// here and not the directory: a file may be deleted at any time, and the node must then keep running
-// to store it again.
+// here and not the directory: a file may be deleted at any time, and the node must then keep
+// running to store it again.
 
 import RaftCore
 import Synchronization
