@@ -214,11 +214,7 @@ if Context.environment["HOLDFAST_PURE"] == "1" {
 // since SwiftPM would build all tests before it runs one.
 if let chosen = Context.environment["HOLDFAST_TEST"] {
     let optimized = needed(by: "simulate check-history TestKit")
-    var flags = words("-O -assert-config Debug")
-    // A whole module is optimized sooner than its files one by one, but a mutation changes one.
-    if Context.environment["HOLDFAST_PURE"] != "1" {
-        flags += words("-wmo -disable-batch-mode -num-threads 2")
-    }
+    let flags = words("-O -assert-config Debug")
     for target in package.targets where optimized.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(flags, .when(configuration: .debug)))
     }

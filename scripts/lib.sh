@@ -6,6 +6,7 @@ ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # HOLDFAST_BUILD_DIR lets several checkouts share one set of built dependencies.
 BUILD_DIR=$(realpath -ms "${HOLDFAST_BUILD_DIR:-$ROOT/.build}")
 BIN=${HOLDFAST_BIN:-$BUILD_DIR/release}
+TEST_BIN=$BUILD_DIR/debug
 
 say() { printf '%s\n' "$*" >&2; }
 
@@ -62,14 +63,16 @@ build() {
 }
 
 # build_debug ARGUMENTS OF swift build: without debug information, and with precompiled headers. Each of BoringSSL's 500
-# files would otherwise parse these, which takes nearly half of their time.
+# files would otherwise parse these, which takes nearly half of their time. A whole Swift module is compiled sooner than
+# its files in batches.
 build_debug() {
     local headers=$BUILD_DIR/standard
     printf '#include <%s>\n' algorithm array atomic iterator limits memory new optional string string_view \
         type_traits utility variant | write_if_changed "$headers.h"
     clang -x c++-header -std=c++17 -O0 -fblocks -fPIC -fpch-instantiate-templates -Xclang -fno-pch-timestamp \
         "$headers.h" -o - | write_if_changed "$headers.pch" || return
-    build -debug-info-format none -Xcxx -include-pch -Xcxx "$headers.pch" "$@"
+    build -debug-info-format none -Xcxx -include-pch -Xcxx "$headers.pch" \
+        -Xswiftc -wmo -Xswiftc -disable-batch-mode -Xswiftc -num-threads -Xswiftc 2 "$@"
 }
 
 # build_tests [TARGET...]: builds these test targets and programs, by default all. All choices share their compiled modules.
@@ -186,7 +189,7 @@ need_current_binaries() {
 # use_test_binaries: builds holdfastd and holdfast as scripts/test does, which then compiles only the rest.
 use_test_binaries() {
     [ -z "${HOLDFAST_BIN:-}" ] || return 0
-    BIN=$BUILD_DIR/debug
+    BIN=$TEST_BIN
     build_tests holdfast holdfastd
 }
 

@@ -11,7 +11,7 @@ read -ra libraries < <(sed -n 's/.*documentation_targets: \[\(.*\)\]/\1/p' "$ROO
 build_tests "${libraries[@]}"
 programs=$(toolchain_programs)
 # The libraries import the C modules of other packages.
-includes=(-I "$BUILD_DIR/debug/Modules")
+includes=(-I "$TEST_BIN/Modules")
 for map in "$BUILD_DIR"/debug/*C[A-Z]*.build/module.modulemap "$BUILD_DIR"/checkouts/*/Sources/*/include/module.modulemap; do
     includes+=(-Xcc "-fmodule-map-file=$map")
 done

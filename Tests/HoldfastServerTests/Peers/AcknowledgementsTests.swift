@@ -1,6 +1,7 @@
 // Checks, with the kernel's figures of real sockets, that a vanished peer is distinguished from a
 // paused one.
 
+import CNIOLinux
 import Glibc
 import Testing
 
