@@ -21,7 +21,7 @@ from applications import APPLICATIONS, USERS, Site
 from compare import Servers
 from crashes import Tally, crash, under_load, upgrade
 from harness import Failed, expect, say
-from outage import Outage
+from outage import OUTAGE_SECONDS, Outage
 from races import Race, login_with_old_cookie, next_login
 from replays import REPLAYS, RULES
 from users import User, is_valid
@@ -196,14 +196,17 @@ class Run:
             with self.step("before the outage", name):
                 outages[name] = Outage(new_user(name, "erin"), new_user(name, "frank"))
         requests = [request for each in outages.values() for request in (each.view, each.log_out)]
-        with cluster.without_majority(), concurrent.futures.ThreadPoolExecutor(3 * BATCH) as pool:
+        with concurrent.futures.ThreadPoolExecutor(3 * BATCH) as pool, cluster.without_majority():
             checks = {name: pool.submit(outage.reader.check_without_majority) for name, outage in outages.items()}
-            list(pool.map(lambda request: request(), requests))
+            sent = [pool.submit(request) for request in requests]
+            concurrent.futures.wait([*sent, *checks.values()], OUTAGE_SECONDS)
+        for request in sent:
+            request.result()
         for name, outage in outages.items():
             with self.step("without a majority", name):
                 checks[name].result()
-                for column, found in outage.outcome().items():
-                    self.record(name, column, found)
+                outage.check()
+                self.results[name]["table"]["without a majority"] = "holds"
 
     def load(self, phase: str, names: list[str], disturb: Callable[[list[Tally]], None]) -> None:
         users = {}

@@ -2,8 +2,11 @@
 import contextlib
 import copy
 
-from harness import Failed
+from harness import Failed, expect
 from users import User, is_valid
+
+# Twice the proxy's patience, and less than a user's. Some applications wait until the outage ends.
+OUTAGE_SECONDS = 25
 
 
 class Outage:
@@ -24,10 +27,7 @@ class Outage:
             self.leaver.log_out()
             self.is_logout_confirmed = True
 
-    def outcome(self) -> dict[str, str]:
-        """Returns the cells of the guide's table, once the nodes are back."""
-        is_lost = self.is_logout_confirmed and is_valid(self.before_logout)
-        return {
-            "a user who views a page": "stays logged in" if is_valid(self.reader) else "is logged out",
-            "a logout": "is lost" if is_lost else "fails",
-        }
+    def check(self) -> None:
+        """The nodes must be back."""
+        expect(is_valid(self.reader), "a user who has viewed a page is logged out")
+        expect(not (self.is_logout_confirmed and is_valid(self.before_logout)), "a confirmed logout is lost")
