@@ -30,7 +30,7 @@ enum Limits {
     static let longReadsMax = 4_096
     /// Ticks between long reads while the clients are short of memory.
     static let longReadPauseTicks = 5
-    /// Ticks for which a long read waits for room once snapshots can free no more.
+    /// Ticks after which a long read is overdue, once snapshots can free no more.
     static let longReadRoomTicks = 20
     /// A long read that fits passes at most so many that do not.
     static let passedLongReadsMax = 64

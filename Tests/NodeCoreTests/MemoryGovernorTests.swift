@@ -95,6 +95,16 @@ struct MemoryGovernorTests {
         #expect(full(resident: 900).permissions.readBytes >> 20 == 16)
     }
 
+    @Test(
+        "an overdue read may take the margin, but never the last tenth of the host",
+        arguments: [(360, nil), (400, 60), (433, 27), (900, 16)] as [(Int, Int?)]
+    )
+    func overdueRead(resident: Int, allowed: Int?) {
+        let permissions = full(resident: resident).permissions
+        #expect(permissions.readBytes < .max)
+        #expect(permissions.overdueReadBytes >> 20 == (allowed ?? Int.max >> 20))
+    }
+
     @Test("a command that waits for room stops large writes, but no small ones")
     func waitingCommand() {
         var (governor, use) = (full(resident: 340, backlog: 30), MemoryUse())

@@ -13,6 +13,8 @@
 //     catching up                in each turn, by a group's part of the budget or of `room`
 //     small writes               until a quarter beyond the budget, however little `room` there is
 //     a long command or read     if its copies fit the `room` that other long work leaves
+//     an overdue read            if its copies fit that and the margin; unlike a committed command,
+//                                it can be refused
 //     long work side by side     if the largest long work would still fit
 //     clients' buffers           up to their limit, within the `room` that long work leaves
 //
@@ -42,6 +44,8 @@ package struct Permissions: Equatable, Sendable {
     package internal(set) var movedBytes = 0
     /// How much a long read may copy; `.max` if the largest fits.
     package internal(set) var readBytes = Int.max
+    /// The same for a read that has waited, and for which snapshots can free no more.
+    package internal(set) var overdueReadBytes = Int.max
     /// What all clients may hold together.
     package internal(set) var clientBytes = 0
     /// Whether clients that hold much must wait.
@@ -171,7 +175,8 @@ package struct MemoryGovernor: Sendable {
         result.groups.copiedBytes = copiedBytes
         result.groups.isFreeing = use.freeable > quarter
         result.groups.followingBytes = inFlight / 4
-        if copiedBytes < largestRead { result.readBytes = max(copiedBytes, inFlight) }
+        result.readBytes = readBytes(within: copiedBytes)
+        result.overdueReadBytes = readBytes(within: copiedBytes + margin)
         let clientRoom = clients.bytes + copiedBytes - use.wanted
         // Their minimum comes out of the margin, of which the backlog may have taken a part.
         let kept = min(clientBytesKept, clients.bytes + room + margin / 4 * 3)
@@ -179,6 +184,10 @@ package struct MemoryGovernor: Sendable {
         // A snapshot may pin the old copies.
         result.movedBytes = min(result.movedBytes, max(0, logBytes / 2))
         return result
+    }
+
+    private func readBytes(within bytes: Int) -> Int {
+        bytes < largestRead ? max(bytes, inFlight) : .max
     }
 
     /// The number of the group that should take a snapshot.

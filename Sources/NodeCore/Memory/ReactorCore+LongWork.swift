@@ -96,8 +96,8 @@ extension ReactorCore {
         }
     }
 
-    /// Removes the first read that fits, or for which no snapshot will make room. A read that
-    /// waits does not stop the writes, so it may find no room in time.
+    /// Removes the first read that fits. A read that waits does not stop the writes, so it may find
+    /// no room in time.
     private func takeLongRead() -> LongReads.Read? {
         guard !memory.longReads.waiting.isEmpty else { return nil }
         let permissions = shared.memory.withLockedValue(\.permissions)
@@ -105,8 +105,10 @@ extension ReactorCore {
         let since = memory.longReads.lastFreeingTick
         let first = memory.longReads.waiting.indices.prefix(Limits.passedLongReadsMax).first {
             let read = memory.longReads.waiting[$0]
-            return read.copiedBytes ?? .max <= permissions.readBytes
-                || ticks - max(read.tick, since) >= min(Limits.longReadRoomTicks, timeouts.parking)
+            let isOverdue =
+                ticks - max(read.tick, since) >= min(Limits.longReadRoomTicks, timeouts.parking)
+            let allowed = isOverdue ? permissions.overdueReadBytes : permissions.readBytes
+            return read.copiedBytes ?? .max <= allowed
         }
         return first.map { memory.longReads.waiting.remove(at: $0) }
     }
@@ -126,7 +128,7 @@ extension ReactorCore {
 
     private func refuseLongRead(_ target: ReplyTarget) {
         let error = ErrorReply.notDone(
-            "OVERLOADED too many large reads wait",
+            "OVERLOADED too many large reads wait, or too little memory is free for this one",
             advice: ". Try later; read large keys in pages, with HSCAN or SSCAN"
         )
         send(RESPValue(error), to: target)
