@@ -8,6 +8,9 @@ package enum ProxyLimits {
     static let patienceTicks = 5
     /// How long a request may wait without progress: twice a node's default `timing.parking`.
     static let requestTicks = 200
+    /// The same for HELLO. go-redis retries a request that times out and a HELLO whose connection
+    /// closes, but not the reverse. With a timeout between the two limits, it outlasts any outage.
+    static let helloTicks = 140
     /// A request that breaks every link must not do so forever.
     static let sendingsMax = 4
 

@@ -96,7 +96,9 @@ package final class ProxyClient: SocketDelegate {
         link?.tick()
         guard !requests.isEmpty || countedBytes > 0 else { return false }
         let waited = requests.first.map(ticksWaited) ?? 0
-        if waited > ProxyLimits.requestTicks { leaveNode(.timeout, "has not answered in time") }
+        if waited > requests.first?.ticksMax ?? .max {
+            leaveNode(.timeout, "has not answered in time")
+        }
         // For the node's `ForwarderWatch` and `ProxyWatch`.
         if sentCount > 0, let first = requests.first, first.envelope != nil,
             proxy.ticks > first.tick + 1, !proxy.isResuming
@@ -172,7 +174,7 @@ package final class ProxyClient: SocketDelegate {
         let isSpent =
             request.isInDoubt && !request.isRepeatable
             || request.sendings == ProxyLimits.sendingsMax
-            || ticksWaited(request) > ProxyLimits.requestTicks
+            || ticksWaited(request) > request.ticksMax
         if sentCount > 0 {
             guard !isSpent, request.mayFollow(requests[offset: 0]),
                 proxy.isNumbering || request.isRepeatable

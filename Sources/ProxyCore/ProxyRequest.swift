@@ -90,6 +90,11 @@ final class ProxyRequest {
     /// Whether an attempt that has got no reply can be sent again.
     var isRepeatable: Bool { !isWrite || envelope != nil }
 
+    /// How long it may wait without progress.
+    var ticksMax: Int {
+        if case .setup(.hello) = kind { ProxyLimits.helloTicks } else { ProxyLimits.requestTicks }
+    }
+
     var isQueued: Bool { if case .queued = kind { true } else { false } }
 
     /// Call this when it is known whether the request follows an accepted MULTI.

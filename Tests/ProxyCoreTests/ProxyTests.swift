@@ -197,6 +197,14 @@ struct ProxyTests {
         #expect(bench.links.flatMap { $0.requests() } == ["MULTI"])
     }
 
+    @Test("a timeout of nine seconds comes after the end of a HELLO, and before any other error")
+    func helloInOutage() {
+        let clients = ["HELLO 3\r\n", "GET a\r\n"].map(bench.client(sending:))
+        bench.tick(9_000 / ProxyLimits.tickMilliseconds)
+        #expect(clients[0].text().hasPrefix("-UNAVAILABLE") && clients[0].delegate == nil)
+        #expect(clients[1].text() == "" && clients[1].delegate != nil)
+    }
+
     @Test("clients share few links, and never get another's login")
     func sharing() {
         let bench = ProxyBench(links: 1)

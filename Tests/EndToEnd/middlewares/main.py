@@ -189,21 +189,22 @@ class Run:
                     self.record(name, "login with the old cookie", login_with_old_cookie(new_user(name, "carol")))
                     self.check_recipe(name, title, cluster)
 
-    def outage(self, cluster: stores.Cluster, names: list[str]) -> None:
-        say("  without a majority")
+    def outage(self, cluster: stores.Cluster, names: list[str], down: list[str]) -> None:
+        title = f"without {', '.join(down)}"
+        say(f"  {title}")
         outages = {}
         for name in self.passing(names):
             with self.step("before the outage", name):
                 outages[name] = Outage(new_user(name, "erin"), new_user(name, "frank"))
         requests = [request for each in outages.values() for request in (each.view, each.log_out)]
-        with concurrent.futures.ThreadPoolExecutor(3 * BATCH) as pool, cluster.without_majority():
+        with concurrent.futures.ThreadPoolExecutor(3 * BATCH) as pool, cluster.without(down):
             checks = {name: pool.submit(outage.reader.check_without_majority) for name, outage in outages.items()}
             sent = [pool.submit(request) for request in requests]
             concurrent.futures.wait([*sent, *checks.values()], OUTAGE_SECONDS)
         for request in sent:
             request.result()
         for name, outage in outages.items():
-            with self.step("without a majority", name):
+            with self.step(title, name):
                 checks[name].result()
                 outage.check()
                 self.results[name]["table"]["without a majority"] = "holds"
@@ -240,7 +241,8 @@ class Run:
                 self.load("crashes", names, functools.partial(crash, cluster, nodes, sick))
             if "race" in self.options.phases and not self.options.short:
                 self.race(cluster, "holdfast", names, kills_leader=True)
-                self.outage(cluster, names)
+                self.outage(cluster, names, down=["n1", "n2"])
+                self.outage(cluster, names, down=[*stores.NODES])
             with self.step("the doctor", *self.passing(names)):
                 findings = json.loads(cluster.tool("doctor --json", check=False))["findings"]
                 wrong = [each["problem"] for each in findings if each["check"] in ("sessions", "rules", "setup")]

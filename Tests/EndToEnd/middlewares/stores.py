@@ -75,11 +75,11 @@ class Cluster(Nodes):
         self.recover(name)
 
     @contextlib.contextmanager
-    def without_majority(self) -> Iterator[None]:
-        for name in "n1", "n2":
+    def without(self, nodes: list[str]) -> Iterator[None]:
+        for name in nodes:
             self.crash(name)
         yield
-        for name in "n1", "n2":
+        for name in nodes:
             self.restart(name)
         wait_until(self.is_ready, "the nodes are not ready after an outage")
 

@@ -25,7 +25,8 @@
 #              killed between logout and save. Then the same browser logs in again. On the nodes, django, flask,
 #              flask-login, express and laravel also run docs/guides/log-out-everywhere.md: the list of devices, a logout
 #              everywhere with a slow request on another device, a logout that keeps its key, older logins, errors and a theft.
-#              Last, a page and a logout meet a cluster without a majority. There, an async view of Django must fail.
+#              Last, a page and a logout meet a cluster without a majority, and one without any node. There, an async
+#              view of Django must fail.
 #   crashes    each node is killed in turn under twelve users per application, and then frozen, cut off and slowed while half
 #              of them log out. After each fault it is restarted. No request may fail, no other user be logged out, and no
 #              acknowledged update or logout be undone. It needs root, for a network of its own.
