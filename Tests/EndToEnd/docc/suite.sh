@@ -12,7 +12,7 @@ build_tests "${libraries[@]}"
 programs=$(toolchain_programs)
 # The libraries import the C modules of other packages.
 includes=(-I "$TEST_BIN/Modules")
-for map in "$BUILD_DIR"/debug/*C[A-Z]*.build/module.modulemap "$BUILD_DIR"/checkouts/*/Sources/*/include/module.modulemap; do
+for map in "$TEST_BIN"/*C[A-Z]*.build/module.modulemap "$BUILD_DIR"/checkouts/*/Sources/*/include/module.modulemap; do
     includes+=(-Xcc "-fmodule-map-file=$map")
 done
 for library in "${libraries[@]}"; do
