@@ -134,16 +134,22 @@ extension Action {
         }
     }
 
-    /// Returns about the memory that a long read copies; `nil` if that is too hard to find out.
-    package func copiedBytes(in machine: StateMachine) -> Int? {
+    /// Whether `copiedBytes` would take too long for an event loop.
+    package var isSlowToPrice: Bool {
+        guard case .readTransaction(let transaction) = self else { return false }
+        return transaction.pricingSteps > Steps.readInTurn
+    }
+
+    /// Returns about the memory that a long read copies.
+    package func copiedBytes(in machine: StateMachine) -> Int {
         switch self {
         case .readKeys: Steps.replyBytes(steps(in: machine))
         case .readTransaction(let transaction):
-            machine.keyspace.steps(reading: transaction).map(Steps.replyBytes)
+            Steps.replyBytes(Forecast.price(of: transaction, in: machine.keyspace).steps)
         case .read(_, .events): machine.eventBytes
         case .read(_, .sessions(let subject, let application)):
             machine.sessionCount(of: subject[...], in: application) * 2_048
-        default: nil
+        default: 0
         }
     }
 

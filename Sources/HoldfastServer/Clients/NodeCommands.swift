@@ -71,7 +71,7 @@ struct NodeCommands {
         case .salt(let name): return reactor.node.users.salt(of: name).map(RESPValue.text) ?? .null
         case .slowLog(let command): return reactor.statistics.reply(to: command, of: client)
         case .report:
-            reactor.core.readLater(for: target, copying: 0) { [node = reactor.node] in
+            reactor.core.readLater(for: target) { [node = reactor.node] in
                 {
                     node.diagnosis.withLockedValue { $0 }?.reply(of: node)
                         ?? RESPValue(.notDone("UNAVAILABLE the node is starting"))
@@ -159,7 +159,7 @@ struct NodeCommands {
         reply: @escaping @Sendable ([String]) -> RESPValue
     ) {
         let search = ClientSearch(filter, from: connection, closes: closes)
-        reactor.core.readLater(for: target, copying: 0) { { reply(search.run()) } }
+        reactor.core.readLater(for: target) { { reply(search.run()) } }
     }
 
     /// Lists the users as Redis does, with the role instead of a command category.

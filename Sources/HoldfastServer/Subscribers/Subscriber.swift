@@ -142,7 +142,7 @@ struct Subscriber {
         _ request: ClientRequest,
         _ read: @escaping @Sendable (Subscribers) -> RESPValue
     ) {
-        reactor.core.readLater(for: connection.dispatcher.target(of: request), copying: 0) {
+        reactor.core.readLater(for: connection.dispatcher.target(of: request)) {
             [subscribers] in
             let all = subscribers.withLockedValue { $0 }
             return { read(all) }

@@ -46,6 +46,8 @@ package struct Transaction: Equatable, Sendable {
     package var level: ClusterLevel { calls.reduce(.redisCommands) { max($0, $1.command.level) } }
     package var grows: Bool { calls.contains { $0.command.flags.contains(.grows) } }
     package var pricingWeight: Int { calls.reduce(0) { $0 + $1.pricingWeight } }
+    /// The work of a look at all its keys.
+    package var pricingSteps: Int { pricingWeight * 4 * Steps.record }
     var guardSteps: Int {
         guards.reduce(0) { $0 + Steps.record + Steps.requestByte * $1.key.name.count }
     }
@@ -147,14 +149,8 @@ extension Keyspace {
         }
         let least = transaction.calls.reduce(0) { $0 + $1.steps + $1.count * Steps.record }
         guard least <= limit, steps(in: nil) > limit else { return least }
-        let looking = transaction.pricingWeight * 4 * Steps.record
+        let looking = transaction.pricingSteps
         return looking > limit ? looking : max(least, steps(in: self))
-    }
-
-    /// Returns `nil` if a look at all its keys would take too long for an event loop.
-    package func steps(reading transaction: Transaction) -> Int? {
-        guard transaction.pricingWeight * 4 * Steps.record <= Steps.readInTurn else { return nil }
-        return Forecast.price(of: transaction, in: self).steps
     }
 
     /// Returns the error for a transaction whose writes exceed the budget; `nil` if they fit.

@@ -18,7 +18,7 @@
 //     long work side by side     if the largest long work would still fit
 //     clients' buffers           up to their limit, within the `room` that long work leaves
 //
-// It must never stop work that nothing else will make room for: every user keeps a minimum.
+// It must never let work wait forever: every user keeps a minimum.
 
 import Keyspace
 package import Replica

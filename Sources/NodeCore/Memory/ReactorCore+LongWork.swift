@@ -18,10 +18,19 @@ import StateMachine
 
 /// The long reads that wait for their turn.
 struct LongReads {
+    /// The most memory that a read copies.
+    fileprivate enum Size {
+        case known(Int)
+        /// Returns the work that finds it out. That is needed only while memory is short.
+        case unknown(() -> @Sendable () -> Int)
+
+        var bytes: Int? { if case .known(let bytes) = self { bytes } else { nil } }
+    }
+
     fileprivate struct Read {
         let target: ReplyTarget
         let tick: Int
-        let copiedBytes: Int?
+        var size: Size
         /// Returns the work; `nil` if the read was passed on instead.
         let start: () -> ReactorCore.LongRead?
     }
@@ -39,10 +48,7 @@ extension ReactorCore {
     /// Queues a read that its group has allowed.
     func readLater(_ request: GroupRequest, in group: LocalGroup, now: MachineTime) {
         let allowedAt = group.replica.applied
-        let bytes =
-            memory.limit == 0
-            ? 0 : group.replica.inspect { request.action.copiedBytes(in: $0.machine) }
-        readLater(for: request.target, copying: bytes) { [unowned self] in
+        queueRead(for: request.target, size(of: request.action, in: group)) { [unowned self] in
             // The replica may have been dropped meanwhile, or may be loading a snapshot.
             guard group.replica.applied >= allowedAt, group.replica.hasState else {
                 submit(request)
@@ -56,17 +62,29 @@ extension ReactorCore {
         }
     }
 
-    /// `bytes` is the most memory that the read copies; `nil` if that is not known.
-    package func readLater(
+    private func size(of action: Action, in group: LocalGroup) -> LongReads.Size {
+        guard memory.limit > 0 else { return .known(0) }
+        guard action.isSlowToPrice else {
+            return .known(group.replica.inspect { action.copiedBytes(in: $0.machine) })
+        }
+        return .unknown { { [machine = group.replica.machine] in action.copiedBytes(in: machine) } }
+    }
+
+    /// Queues a read that needs little memory.
+    package func readLater(for target: ReplyTarget, _ start: @escaping () -> LongRead?) {
+        queueRead(for: target, .known(0), start)
+    }
+
+    private func queueRead(
         for target: ReplyTarget,
-        copying bytes: Int?,
+        _ size: LongReads.Size,
         _ start: @escaping () -> LongRead?
     ) {
         guard memory.longReads.waiting.count < Limits.longReadsMax else {
             return refuseLongRead(target)
         }
         memory.longReads.waiting.append(
-            LongReads.Read(target: target, tick: ticks, copiedBytes: bytes, start: start)
+            LongReads.Read(target: target, tick: ticks, size: size, start: start)
         )
         continueLongReads()
     }
@@ -83,21 +101,42 @@ extension ReactorCore {
             !memory.permissions.slowsClients
                 || ticks - memory.longReads.lastEndTick >= Limits.longReadPauseTicks
         else { return }
-        while !memory.longReads.isRunning, !isStopped, let read = takeLongRead() {
+        while !memory.longReads.isRunning, !isStopped, var read = takeLongRead() {
             let isGone = read.target.reactor == index && view.clients[read.target.connection] == nil
-            guard !isGone, let work = read.start() else { continue }
-            memory.longReads.isRunning = true
-            runLong(work, copying: read.copiedBytes) { [self] reply in
-                memory.longReads.isRunning = false
-                memory.longReads.lastEndTick = ticks
-                send(reply, to: read.target)
-                continueLongReads()
+            guard !isGone else { continue }
+            if case .unknown(let pricing) = read.size,
+                shared.memory.withLockedValue(\.permissions).readBytes < .max
+            {
+                runForRead(pricing(), copying: 0) { [self] bytes in
+                    read.size = .known(bytes)
+                    let waiting = memory.longReads.waiting
+                    let place = waiting.firstIndex { $0.tick >= read.tick } ?? waiting.endIndex
+                    memory.longReads.waiting.insert(read, at: place)
+                }
+            } else if let work = read.start() {
+                runForRead(work, copying: read.size.bytes) { [self] reply in
+                    memory.longReads.lastEndTick = ticks
+                    send(reply, to: read.target)
+                }
             }
         }
     }
 
-    /// Removes the first read that fits. A read that waits does not stop the writes, so it may find
-    /// no room in time.
+    private func runForRead<Value: Sendable>(
+        _ work: @escaping @Sendable () -> Value,
+        copying bytes: Int?,
+        then finish: @escaping (Value) -> Void
+    ) {
+        memory.longReads.isRunning = true
+        runLong(work, copying: bytes) { [self] in
+            memory.longReads.isRunning = false
+            finish($0)
+            continueLongReads()
+        }
+    }
+
+    /// Removes the first read that fits, or whose size is unknown. A read that waits does not stop
+    /// the writes, so it may find no room in time.
     private func takeLongRead() -> LongReads.Read? {
         guard !memory.longReads.waiting.isEmpty else { return nil }
         let permissions = shared.memory.withLockedValue(\.permissions)
@@ -108,7 +147,7 @@ extension ReactorCore {
             let isOverdue =
                 ticks - max(read.tick, since) >= min(Limits.longReadRoomTicks, timeouts.parking)
             let allowed = isOverdue ? permissions.overdueReadBytes : permissions.readBytes
-            return read.copiedBytes ?? .max <= allowed
+            return read.size.bytes ?? 0 <= allowed
         }
         return first.map { memory.longReads.waiting.remove(at: $0) }
     }
