@@ -18,10 +18,11 @@ let packages: [(repository: String, from: Version, products: String)] = [
     ("swift-server/swift-service-lifecycle", "2.13.0", "ServiceLifecycle UnixSignals"),
 ]
 
-/// The import graph: each module with all that it may import, which `scripts/tidy.py` checks. A
-/// module imports only those above it. Names in lower case are programs, and `Name?` depends on the
-/// trait of that name. The first thirteen have no clock, socket or disk.
+/// The import graph: each folder with its modules, and each module with all that it may import,
+/// which `scripts/tidy.py` checks. A module imports only those above it. Names in lower case are
+/// programs, and `Name?` depends on the trait of that name. The core has no clock, socket or disk.
 let product = """
+    Sources/Core
     Bytes: CChecksum
     RaftCore:
     Fitness: RaftCore
@@ -31,20 +32,17 @@ let product = """
     StateMachine: Bytes HoldfastWire Keyspace
     Replica: Bytes HoldfastWire Keyspace RaftCore StateMachine
     Routing: HoldfastWire RaftCore
-
     Commands: Bytes HoldfastWire Keyspace StateMachine NIOCore
     Requests: Bytes Commands HoldfastWire Keyspace RaftCore Replica Routing StateMachine NIOCore
     NodeCore: Bytes Commands Fitness HoldfastWire Keyspace RaftCore Replica Requests Routing \
         StateMachine NIOConcurrencyHelpers NIOCore
     ProxyCore: Bytes Commands HoldfastWire Keyspace Routing StateMachine NIOCore
+
+    Sources/Shared
     Randomness:
     Secrets: Bytes Commands HoldfastWire Randomness StateMachine Crypto CryptoExtras
-    Scripting: CLua Commands HoldfastWire Keyspace Secrets StateMachine NIOCore
-    SessionAPI: Bytes Commands HoldfastWire StateMachine
     NodeBasics: Bytes RaftCore
     Sealing: Bytes Randomness Crypto
-    LogStore: Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing
-    NodeData: Bytes Keyspace LogStore NodeBasics PeerWire RaftCore Sealing StateMachine
     ClusterConfig: Bytes CYAML RaftCore Routing Sealing NIOCore
     HoldfastLookup: NIOConcurrencyHelpers NIOCore NIOPosix
     HoldfastTLS: Bytes NIOCore NIOSSL
@@ -52,9 +50,17 @@ let product = """
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
     ClusterStatus: Bytes ClusterConfig Fitness HoldfastLookup HoldfastTLS HoldfastWire NodeBasics \
         RaftCore Sealing Transport NIOCore NIOPosix
+
+    Sources/Storage
+    LogStore: Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing
+    NodeData: Bytes Keyspace LogStore NodeBasics PeerWire RaftCore Sealing StateMachine
     NodeStorage: Bytes ClusterConfig ClusterStatus Fitness Keyspace LogStore NodeBasics NodeData \
         PeerWire RaftCore Replica Routing Sealing StateMachine Logging NIOConcurrencyHelpers \
         NIOCore NIOPosix
+
+    Sources/Node
+    Scripting: CLua Commands HoldfastWire Keyspace Secrets StateMachine NIOCore
+    SessionAPI: Bytes Commands HoldfastWire StateMachine
     HttpPort: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace NodeBasics RaftCore \
         Requests Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore \
         NIOPosix
@@ -65,15 +71,14 @@ let product = """
     holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 
+    Sources/Clients
     HoldfastClient: Bytes HoldfastLookup HoldfastTLS HoldfastWire Configuration? Metrics? Tracing? \
         Logging NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL ServiceLifecycle
     HoldfastHummingbird: HoldfastClient HoldfastWire Hummingbird Logging NIOConcurrencyHelpers
     HoldfastTesting: Bytes Commands HoldfastClient HoldfastWire Keyspace Secrets StateMachine \
         NIOConcurrencyHelpers NIOCore
-    devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
-    phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
-    PhoneTokens:
 
+    Sources/Tool
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastClient HoldfastLookup \
         HoldfastTLS HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing \
         Sealing Secrets StateMachine Transport ArgumentParser Crypto NIOConcurrencyHelpers NIOCore \
@@ -83,10 +88,16 @@ let product = """
     holdfast: Bytes ClusterConfig ClusterStatus Commands Fitness HoldfastAdmin HoldfastClient \
         HoldfastProxy HoldfastWire Keyspace LogStore NodeBasics RaftCore Routing Sealing Secrets \
         StateMachine Transport ArgumentParser Logging UnixSignals
+
+    docs/examples
+    devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
+    phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
+    PhoneTokens:
     """
 
-/// What tests and scripts use, in Tests/Tools.
+/// What tests and scripts use.
 let tools = """
+    Tests/Tools
     Checkers:
     Simulation: Bytes Checkers Commands Fitness HoldfastWire Keyspace NodeCore PeerWire ProxyCore \
         RaftCore Replica Requests Routing StateMachine NIOConcurrencyHelpers NIOCore
@@ -98,6 +109,7 @@ let tools = """
 
 /// Tests can also import what their dependencies import.
 let tests = """
+    Tests
     TestKit: RaftCore Logging
     TestConditions:
     BytesTests: Bytes TestKit
@@ -154,14 +166,12 @@ let package = Package(
         return .package(url: url, from: version)
     },
     targets: [
-        .systemLibrary(name: "CLZ4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
-        .target(name: "CLogStore", linkerSettings: [.linkedLibrary("sqlite3")]),
-        .target(name: "CLua", linkerSettings: [.linkedLibrary("lua5.4")]),
-        .target(name: "CChecksum"), .target(name: "CAllocator"),
+        .systemLibrary(name: "CLZ4", path: "Sources/C/CLZ4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(name: "CYAML", path: "Sources/C/CYAML", providers: [.apt(["libyaml-dev"])]),
+        cTarget("CLogStore", linking: "sqlite3"), cTarget("CLua", linking: "lua5.4"),
+        cTarget("CChecksum"), cTarget("CAllocator"),
         .target(name: "DiskFaults", path: "Tests/Tools/DiskFaults"),
-    ] + targets(product, in: "Sources") + targets(tools, in: "Tests/Tools")
-        + targets(tests, in: "Tests")
+    ] + [product, tools, tests].flatMap(targets)
 )
 target("devices-example")?.path = "docs/examples/Devices"
 target("phones-example")?.path = "docs/examples/Phones"
@@ -227,9 +237,19 @@ func words(_ text: some StringProtocol) -> [String] {
 
 @MainActor func target(_ name: String) -> Target? { package.targets.first { $0.name == name } }
 
-/// Creates a target for each line of a graph.
-func targets(_ graph: String, in folder: String) -> [Target] {
-    graph.split(separator: "\n").map { line in
+func cTarget(_ name: String, linking libraries: String...) -> Target {
+    let settings = libraries.map { LinkerSetting.linkedLibrary($0) }
+    return .target(name: name, path: "Sources/C/\(name)", linkerSettings: settings)
+}
+
+/// Creates a target for each module of a graph. A line without a colon names a folder.
+func targets(_ graph: String) -> [Target] {
+    var folder = ""
+    return graph.split(separator: "\n").compactMap { line in
+        guard line.contains(":") else {
+            folder = String(line)
+            return nil
+        }
         let name = String(line.prefix { $0 != ":" })
         let target: Target =
             name.hasSuffix("Tests")

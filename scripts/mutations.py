@@ -9,7 +9,7 @@ A mutation is a text file:
     Origin: RedisLabs/raft#62
     A vote was given already; the second one can make a second leader of the same term.
 
-    in Sources/RaftCore/Election.swift: func answerVote
+    in Sources/Core/RaftCore/Election.swift: func answerVote
     replace
         let isFree = vote == candidate || (vote == nil && leader == nil)
     with
@@ -113,7 +113,7 @@ class Mutation:
         if not self.edits:
             raise Fault("it replaces nothing")
         self.files = sorted({edit.file for edit in self.edits})
-        self.module = pathlib.PurePosixPath(self.files[0]).parts[1]
+        self.module = pathlib.PurePosixPath(self.files[0]).parts[2]
 
     def mutated(self, name, source):
         """Returns `source`, the text of the file `name`, with the mutation applied."""

@@ -42,7 +42,7 @@ def mutated(edits, source=SOURCE):
     with tempfile.TemporaryDirectory() as folder:
         path = pathlib.Path(folder) / "1-test.txt"
         path.write_text("a title\nOrigin: a test\nA reason.\n\n" + textwrap.dedent(edits))
-        return mutations.Mutation(path).mutated("Sources/A/B.swift", source)
+        return mutations.Mutation(path).mutated("Sources/Core/A/B.swift", source)
 
 
 class SwiftSource(unittest.TestCase):
@@ -75,14 +75,14 @@ class SwiftSource(unittest.TestCase):
 class Applying(unittest.TestCase):
     def test_only_the_text_changes(self):
         changed = mutated("""
-            in Sources/A/B.swift: init
+            in Sources/Core/A/B.swift: init
             replace
                 self.votes = votes
             with
                 if votes > 0 {
                     self.votes = votes
                 }
-            in Sources/A/B.swift: struct Ballot
+            in Sources/Core/A/B.swift: struct Ballot
             remove
                 guard vote else { return }
         """)
@@ -92,11 +92,11 @@ class Applying(unittest.TestCase):
         self.assertEqual(changed, wanted)
 
     def test_a_part_of_a_line_can_be_replaced(self):
-        changed = mutated("in Sources/A/B.swift: var isEmpty\nreplace\n    votes == 0\nwith\n    votes == 1\n")
+        changed = mutated("in Sources/Core/A/B.swift: var isEmpty\nreplace\n    votes == 0\nwith\n    votes == 1\n")
         self.assertEqual(changed, SOURCE.replace("votes == 0", "votes == 1"))
 
     def test_layout_comments_and_other_functions_do_not_matter(self):
-        edit = "in Sources/A/B.swift: func record\nremove\n    guard vote\n        else { return }\n    votes += 1\n"
+        edit = "in Sources/Core/A/B.swift: func record\nremove\n    guard vote\n        else { return }\n    votes += 1\n"
         source = SOURCE.replace("{ return }\n", "{ return }  \n\n    // Another comment.\n\t")
         changed = mutated(edit, "let first = 1\n" + source.replace("extension Ballot", "func other() {}\n\nextension Ballot"))
         self.assertNotIn("guard vote", changed)
@@ -104,11 +104,11 @@ class Applying(unittest.TestCase):
         self.assertIn("func other() {}", changed)
 
     def test_faults_say_what_was_looked_for_and_where(self):
-        place = "in Sources/A/B.swift: func record\n"
+        place = "in Sources/Core/A/B.swift: func record\n"
         for edits, message in [
-            (place + "remove\n  votes += 1\n", r"(?s)`func record` in Sources/A/B.swift, line 11, 20, .* 2 times.*votes \+= 1"),
+            (place + "remove\n  votes += 1\n", r"(?s)`func record` in Sources/Core/A/B.swift, line 11, 20, .* 2 times.*votes \+= 1"),
             (place + "remove\n  votes += 2\n", r"(?s)`func record` in .* nowhere:.*votes \+= 2"),
-            ("in Sources/A/B.swift: func count\nremove\n  votes\n", "B.swift has no `func count`"),
+            ("in Sources/Core/A/B.swift: func count\nremove\n  votes\n", "B.swift has no `func count`"),
             (place + "remove\n  vote else {\nremove\n  guard vote\n", "overlap"),
             (place + "replace\n  guard vote\nwith\n  guard  vote\n", "changes nothing"),
             (place + "remove\n  // One that\n", "nothing but comments"),

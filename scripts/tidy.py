@@ -89,7 +89,7 @@ def check(path, text):
     """Yields (line number, message) for each breach in one file."""
     parts = pathlib.PurePosixPath(path).parts
     lines = text.split("\n")
-    module = parts[1] if parts[0] == "Sources" else parts[2] if parts[1] == "Tools" else None
+    module = parts[2] if parts[0] == "Sources" or parts[1] == "Tools" else None
     if module is not None and not lines[0].startswith("//"):
         yield 1, "a file opens with its design in a few lines of comment"
     if len(lines) - 1 > FILE_LINES_MAX:
@@ -141,7 +141,7 @@ def check_functions(lines):
 PAGE_TESTS = ("Tests/HoldfastClientTests/**/PageTests.swift",)
 PAGES = {
     "README.md": PAGE_TESTS,
-    "Sources/*/*.docc/*.md": PAGE_TESTS,
+    "Sources/*/*/*.docc/*.md": PAGE_TESTS,
     "docs/guides/sockets.md": ("Tests/HoldfastClientTests/**/WhileAliveTests.swift",),
     "docs/guides/hummingbird.md": ("docs/examples/Devices/*.swift", "Tests/HoldfastHummingbirdTests/**/*.swift"),
 }
@@ -175,7 +175,7 @@ def check_log(page, sources):
         # Join the lines of each multi-line string.
         text = re.sub(r'"""\n\s*(.*)\n\s*"""', r'"\1"', re.sub(r"\\\n\s*", "", text))
         found.update(quote for quote in quotes if quote in text)
-        for call in LOG_CALL.finditer(text) if path.split("/")[1] in LOGGING else ():
+        for call in LOG_CALL.finditer(text) if path.split("/")[2] in LOGGING else ():
             for message in filter(None, call.groups()):
                 fixed = message.split("\\(")[0]
                 if fixed and not any(fixed.startswith(quote) for quote in quotes):
@@ -198,18 +198,18 @@ def check_test_names(page, tests):
 
 PLANTED = [
     ("Tests/ATests/A.swift", "// Begins anew.", "hard to read"),
-    ("Sources/RaftCore/A.swift", "// x\nimport Foundation\n", "may not import"),
-    ("Sources/RaftCore/A.swift", "// x\npackage import NIOCore\n", "may not import"),
-    ("Sources/RaftCore/A.swift", "let a = 1\n", "opens with its design"),
-    ("Sources/RaftCore/A.swift", "// x\nlet a = Int.random(in: 0..<2)\n", "randomness"),
-    ("Sources/RaftCore/A.swift", "// x\nfunc a() async {}\n", "no concurrency"),
-    ("Sources/RaftCore/A.swift", "// x\nlet a: Double = 0\n", "integers"),
-    ("Sources/RaftCore/A.swift", "// x\ndo {} catch {}\n", "catch"),
-    ("Sources/RaftCore/A.swift", "// x\n// TODO: later\n", "an issue"),
-    ("Sources/RaftCore/A.swift", "// x\nlet a = try! b()\n", "thrown error"),
-    ("Sources/RaftCore/A.swift", "// " + "x" * 100 + "\n", "columns"),
-    ("Sources/RaftCore/A.swift", "// x\n" * 601, "lines; at most"),
-    ("Sources/holdfast/A.swift", "// x\nprint(session.agent)\n", "use printOutput()"),
+    ("Sources/Core/RaftCore/A.swift", "// x\nimport Foundation\n", "may not import"),
+    ("Sources/Core/RaftCore/A.swift", "// x\npackage import NIOCore\n", "may not import"),
+    ("Sources/Core/RaftCore/A.swift", "let a = 1\n", "opens with its design"),
+    ("Sources/Core/RaftCore/A.swift", "// x\nlet a = Int.random(in: 0..<2)\n", "randomness"),
+    ("Sources/Core/RaftCore/A.swift", "// x\nfunc a() async {}\n", "no concurrency"),
+    ("Sources/Core/RaftCore/A.swift", "// x\nlet a: Double = 0\n", "integers"),
+    ("Sources/Core/RaftCore/A.swift", "// x\ndo {} catch {}\n", "catch"),
+    ("Sources/Core/RaftCore/A.swift", "// x\n// TODO: later\n", "an issue"),
+    ("Sources/Core/RaftCore/A.swift", "// x\nlet a = try! b()\n", "thrown error"),
+    ("Sources/Core/RaftCore/A.swift", "// " + "x" * 100 + "\n", "columns"),
+    ("Sources/Core/RaftCore/A.swift", "// x\n" * 601, "lines; at most"),
+    ("Sources/Tool/holdfast/A.swift", "// x\nprint(session.agent)\n", "use printOutput()"),
     ("Tests/RaftCoreTests/A.swift", "    func a() {\n" + "\n" * 70 + "    }\n", "a function of"),
 ]
 
@@ -221,13 +221,13 @@ def self_test():
             sys.exit(f"tidy: the rule «{wanted}» did not report its example; found {found}")
     if not list(check_page("```swift\nlet a = 1\n```", "let a = 2")):
         sys.exit("tidy: code of a page that no test has was not seen")
-    source = {"Sources/Transport/A.swift": 'logger.warning(\n    """\n    a \\\n    b\n    """\n)'}
+    source = {"Sources/Shared/Transport/A.swift": 'logger.warning(\n    """\n    a \\\n    b\n    """\n)'}
     if len(list(check_log("| `a c` | x |\n", source))) != 2 or list(check_log("| `a b` | x |\n", source)):
         sys.exit(f"tidy: {LOG_PAGE} and the log texts of the sources were not compared")
     if len(list(check_test_names('"a" "b"', '@Test("a")'))) != 1:
         sys.exit(f"tidy: a test that {TEST_PAGE} names and that does not exist was not seen")
     clean = "// x\npackage struct A {\n    func a() {\n    }\n}\n"
-    if list(check("Sources/RaftCore/A.swift", clean)):
+    if list(check("Sources/Core/RaftCore/A.swift", clean)):
         sys.exit("tidy: a clean file was reported")
     print(f"tidy: {len(PLANTED) + 4} example breaches, all reported")
 
@@ -257,9 +257,9 @@ def main():
         for number, message in check_page(page.read_text(), tests):
             print(f"{page.relative_to(root).as_posix()}:{number}: {message}")
             breaches += 1
-    modules = {p.name for p in (root / "Sources").iterdir() if any(p.glob("*.swift"))}
+    modules = {p.name for p in root.glob("Sources/*/*") if any(p.glob("*.swift"))}
     for module in sorted(modules - set(imports())):
-        print(f"Sources/{module}: not in Package.swift")
+        print(f"{module}: not in Package.swift")
         breaches += 1
     print(f"tidy: {len(files)} files and {len(pages)} pages, {breaches} breaches")
     if not files or breaches:

@@ -192,7 +192,7 @@ struct ConfigurationTests {
             try ClusterConfiguration(yaml: String(block), file: "all")
                 == ClusterConfiguration(yaml: least.joined(separator: "\n"), file: "all")
         )
-        let parser = try text("Sources/ClusterConfig/ConfigurationParser.swift")
+        let parser = try text("Sources/Shared/ClusterConfig/ConfigurationParser.swift")
         // All keys that are read; keys that occur only in errors are not found.
         let names = parser.matches(of: /try [a-z]+\.[a-zA-Z]+\(\s*"([a-z-]+)"/).map(\.output.1)
         #expect(names.count >= 35)
@@ -223,7 +223,8 @@ struct ConfigurationTests {
         #expect(renamed.differences(from: old, for: "n1") == ["nodes[n2]", "nodes[n3]"])
 
         let path = URL(fileURLWithPath: #filePath)
-            .appendingPathComponent("../../../Sources/ClusterConfig/ConfigurationParser.swift")
+            .appendingPathComponent("../../../Sources/Shared/ClusterConfig")
+            .appendingPathComponent("ConfigurationParser.swift")
         let parser = try String(contentsOf: path.standardized, encoding: .utf8)
         let read = parser.matches(of: /try [a-z]+\.[a-zA-Z]+\(\s*"([a-z-]+)"/).map(\.output.1)
         let compared = new.settings(for: "n1").keys.flatMap { $0.split(separator: ".") }

@@ -302,7 +302,7 @@ for triple in itertools.product(ALPHABET, repeat=3):
 
 
 def ending(text, slot):
-    """Three characters that bring a text to a slot, as Sources/HoldfastWire/RoutingCharacters.swift finds them."""
+    """Three characters that bring a text to a slot, as Sources/Core/HoldfastWire/RoutingCharacters.swift finds them."""
     return ENDINGS[(binascii.crc_hqx(text + b"\0\0\0", 0) ^ slot) % SLOTS]
 
 

@@ -65,7 +65,7 @@ def swift_packages(build: Path, modules: set[str]) -> list[str]:
     """Returns a section for each package that has one of the modules, and for the code that these have vendored."""
     sections = []
     vendored = set()
-    unknown = {module for module in modules if not (SOURCES / module).is_dir()}
+    unknown = {module for module in modules if not any(SOURCES.glob(f"*/{module}"))}
     dependencies = json.loads((build / "workspace-state.json").read_text())["object"]["dependencies"]
     for dependency in sorted(dependencies, key=lambda each: each["subpath"]):
         checkout = build / "checkouts" / dependency["subpath"]
@@ -96,7 +96,7 @@ def system_libraries(programs: list[Path]) -> list[str]:
     if any(symbol.startswith("u_errorName") for symbol in symbols):
         sys.exit("error: the programs contain ICU, whose license is not shipped; find the import of Foundation")
     shared = re.findall(r"\(NEEDED\).*\[lib(.+)\.so", output("readelf", "--dynamic", *programs))
-    for module_map in SOURCES.glob("*/module.modulemap"):
+    for module_map in SOURCES.glob("C/*/module.modulemap"):
         for library in re.findall(r'link "(.+)"', module_map.read_text()):
             if library not in STATIC and not any(name.startswith(library) for name in shared):
                 sys.exit(f"error: no license is known for the static library {library}; add it to {__file__}")

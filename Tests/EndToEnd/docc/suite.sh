@@ -19,7 +19,7 @@ for library in "${libraries[@]}"; do
     symbols=$TOOLS/symbols/$library
     rm -rf "$symbols" && mkdir -p "$symbols"
     "$programs/swift-symbolgraph-extract" -module-name "$library" -target "$(clang -dumpmachine)" "${includes[@]}" -output-dir "$symbols"
-    mapfile -t catalog < <(find "$ROOT/Sources/$library" -name '*.docc')
+    mapfile -t catalog < <(find "$ROOT/Sources/Clients/$library" -name '*.docc')
     "$programs/docc" convert "${catalog[@]}" --additional-symbol-graph-dir "$symbols" --warnings-as-errors \
         --fallback-display-name "$library" --fallback-bundle-identifier "$library" --output-path "$TOOLS/$library.doccarchive"
     pages=$(find "$TOOLS/$library.doccarchive/data" -name '*.json' | wc -l)
