@@ -19,7 +19,7 @@ func wrapped(_ text: String, indent: String = "") -> String {
 }
 
 /// Returns the sentences that follow a command's summary.
-func notes(on row: CommandRow, in group: String) -> [String] {
+func notes(on row: CommandRow) -> [String] {
     guard let command = row.redis else {
         return switch row.access {
         case .anyone: ["Needs no login."]
@@ -31,17 +31,7 @@ func notes(on row: CommandRow, in group: String) -> [String] {
         case .node: ["Only nodes may send it."]
         }
     }
-    // Any arguments do: an old command is converted or refused.
-    let arguments = [command.name] + Array(repeating: "1", count: abs(row.syntax.shape.arity) - 1)
-    let call = Call(arguments.map { Array($0.utf8)[...] })
-    let isNew =
-        if command.isWrite, ["string", "generic"].contains(group),
-            case .success(nil) = Result(catching: { try call.flatMap(OldCall.init) })
-        { true } else { false }
-    return [
-        isNew ? "Needs cluster level 3." : "",
-        command.differs.isEmpty ? "" : "**Unlike Redis:** \(command.differs)",
-    ]
+    return command.differs.isEmpty ? [] : ["**Unlike Redis:** \(command.differs)"]
 }
 
 print(
@@ -64,8 +54,8 @@ print(
 
     - There are no sorted sets, queues, streams or bitmaps, and no `DUMP`, `LCS`, `OBJECT`,
       `SINTERCARD` or `SORT`. No command reaches into another database, since each has its own log.
-    - Databases, hashes, sets, transactions, scripts and pub/sub need cluster level 3.
-      [The guide](../guides/redis.md) has their limits.
+    - [The guide](../guides/redis.md) has the limits of databases, hashes, sets, transactions,
+      scripts and pub/sub.
     - A write is answered when it is on the disks of a majority. It can also end with "the outcome
       is unknown"; see [errors](errors.md).
     - If database 0 is spread, the cluster port replies `MOVED` and `CROSSSLOT`, as Redis Cluster
@@ -99,7 +89,7 @@ for command in CommandTable.all {
     }
     let standsAlone = command.row.syntax.shape.allows(1) || command.subcommands.isEmpty
     for row in ((standsAlone ? [command] : []) + command.leaves).map(\.row) {
-        let sentences = [row.summary] + notes(on: row, in: group)
+        let sentences = [row.summary] + notes(on: row)
         print(wrapped("- `\(row.syntax.text)`: \(sentences.joined(separator: " "))", indent: "  "))
     }
 }
