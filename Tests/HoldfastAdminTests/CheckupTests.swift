@@ -82,8 +82,9 @@ struct CheckupTests {
             ("tls_cert_expires_in_seconds:86400", "certificates"), ("maxmemory:0", "memory"),
             ("memory_warnings:limit-too-high=1", "memory"), ("app_memory_percent:a=95", "memory"),
             ("last_backup_time:0", "backup"), ("last_logout_list_time:1799999000", "logouts"),
-            ("config_last_reload_success_time:1", "settings"), ("level:5 level_max:6", "upgrade"),
-            ("imports:2", "import"),
+            ("config_last_reload_successful:0", "settings"), ("level:5 level_max:6", "upgrade"),
+            ("imports:2", "import"), ("level:6 level_max:7 level_rises_in_seconds:5", ""),
+            ("level:6 level_max:7 level_held:1", "upgrade"), ("outdated_peers:9", "upgrade"),
         ]
     )
     func reports(info: String, expected: String) throws {
@@ -206,7 +207,7 @@ struct CheckupTests {
     @Test("no restart is advised without its guard", arguments: [[], [3]] as [Set<UInt64>])
     func restarts(down: Set<UInt64>) throws {
         let info =
-            "sealing_key:off unfit:disk config_last_reload_success_time:1 "
+            "sealing_key:off unfit:disk config_last_reload_successful:0 "
             + "config_needs_restart:reads"
         let all = findings(try facts(info: info, settings: "reads: lease", down: down))
         let restarts = all.filter { $0.command.contains("restart") }

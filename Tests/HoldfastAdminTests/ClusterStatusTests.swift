@@ -10,7 +10,7 @@ import Testing
 
 @Suite("The status of a cluster")
 struct ClusterStatusTests {
-    /// Returns the report of node `id` with two groups, as of release dde46be, with `more` lines.
+    /// Returns the report of node `id` with two groups, and `more` lines.
     private func node(
         _ id: UInt64,
         _ groups: [String],
@@ -20,7 +20,12 @@ struct ClusterStatusTests {
         // If two lines have the same name, the first one counts.
         var lines = more + ["# Memory", "used_memory:90", "maxmemory:0", "", "# Holdfast"]
         lines += ["node:\(id)", "disk:ok", "groups_repairing:0"]
-        for (number, group) in groups.enumerated() { lines.append("group\(number):\(group)") }
+        for (number, group) in groups.enumerated() {
+            // Unless a group names its voters, all members vote.
+            let fields = InfoReply.fields(group[...])
+            let voters = fields["voters"] ?? fields["members"] ?? ""
+            lines.append("group\(number):\(group),voters=\(voters)")
+        }
         var status = NodeReport(of: address(id), InfoReply(lines.joined(separator: "\r\n")))
         status.problem = problem.map { ProbeError(ErrorReply($0)) }
         return status

@@ -1,5 +1,6 @@
 // Tests the verdict on a cluster and its count of sessions, from the INFO replies of its nodes.
 
+import Bytes
 import ClusterConfig
 import ClusterStatus
 import RaftCore
@@ -9,7 +10,9 @@ import Testing
 struct ClusterVerdictTests {
     /// Returns the status of a cluster with two groups. Each node is `down`, or has the leader that
     /// it knows in each group, and then further lines of INFO: `1 2 disk:low`.
-    private func status(_ nodes: [String], members: String = "members=1/2/3") -> ClusterStatus {
+    private func status(_ nodes: [String], members: String = "members=1/2/3,voters=1/2/3")
+        -> ClusterStatus
+    {
         let reports = nodes.enumerated().map { index, text in
             let id = index + 1
             let words = text.split(separator: " ").map(String.init)
@@ -45,13 +48,42 @@ struct ClusterVerdictTests {
 
     @Test("an unfinished upgrade is named, but not the level of a node that catches up")
     func upgrade() {
-        let old = "1 2 level:3 level_max:4"
+        let old = "1 2 level:6 level_max:7"
         let verdict = ClusterVerdict(status([old, "1 2", "1 2"]))
-        #expect(
-            verdict.level == .ok && verdict.reasons.map { $0.text.contains("level 3") } == [true]
-        )
-        #expect(status([old, old, "1 2 level:4 level_max:4"]).unfinishedUpgrade == nil)
-        #expect(status([old + " awaiting_users:1", "1 2", "1 2"]).unfinishedUpgrade == nil)
+        #expect(verdict.level == .ok && verdict.reasons.map(\.cause) == [.upgrade])
+        #expect(status([old, old, "1 2 level:7 level_max:7"]).pendingUpgrade == nil)
+        #expect(status([old + " awaiting_users:1", "1 2", "1 2"]).pendingUpgrade == nil)
+    }
+
+    @Test("the earliest rise of the level is a note, and a hold is a warning")
+    func rise() {
+        let old = "1 2 level:6 level_max:7"
+        let times = [90_000, 7_380].map { "\(old) level_rises_in_seconds:\($0)" }
+        let rising = status(times + [old])
+        #expect(rising.warnings.isEmpty && ClusterVerdict(rising).reasons.isEmpty)
+        #expect(rising.notes.map { $0.contains("from 6 to 7 by itself in 2 h 3 min") } == [true])
+        #expect(rising.json.encoded.contains(#""held":false,"risesInSeconds":7380"#))
+        let held = status(times + [old + " level_held:1"])
+        #expect(held.notes.isEmpty && held.warnings.map { $0.contains("finalize") } == [true])
+    }
+
+    @Test(
+        "a node that is too old is named with the remedy, and the cluster is not ready",
+        arguments: [
+            (["1 2 outdated_peers:3", "1 2", "down"], "n3"),
+            (["1 2 outdated_peers:3,9", "1 2", "1 2"], "n3, node 9"),
+            (
+                ["1 2", "1 2 holdfast_version:0.4.0 level_max:5", "1 2 holdfast_version:0.1.0"],
+                "n2, n3"
+            ),
+        ]
+    )
+    func outdated(nodes: [String], names: String) throws {
+        let status = status(nodes)
+        let reason = try #require(status.notReadyReasons.first)
+        #expect(reason.hasPrefix("\(names): runs a release") && reason.contains("stop all nodes"))
+        #expect(ClusterVerdict(status).level == .warning)
+        #expect(self.status(["1 2", "1 2", "1 2 holdfast_version:0.5.0 level_max:6"]).isReady)
     }
 
     @Test("an application that is nearly full on any current node is a warning")
@@ -177,7 +209,10 @@ struct ClusterVerdictTests {
             let status = status(nodes, members: "members=1/2/3/4/5,voters=\(voters)")
             #expect(line(status) == "warning: Serving; \(margin)")
         }
-        #expect(line(status(["1 1"], members: "members=1")) == "ok: Serving; one failure stops it")
+        #expect(
+            line(status(["1 1"], members: "members=1,voters=1"))
+                == "ok: Serving; one failure stops it"
+        )
     }
 
     @Test("counts each session once, and gives no count while a group has no leader")

@@ -1,7 +1,8 @@
 // Tests recording durations in buckets, and the percentiles.
 
-import ClusterStatus
 import Testing
+
+@testable import ClusterStatus
 
 @Suite("A histogram")
 struct HistogramTests {
@@ -39,9 +40,9 @@ struct HistogramTests {
         for microseconds: UInt64 in [1, 1, 700, 12_345, 90_000_000] {
             times.add(microseconds: microseconds)
         }
-        #expect(Histogram(times.text) == times)
-        #expect(Histogram("") == Histogram())
-        #expect(Histogram("sum=x,999=1,-1=4,3=") == Histogram())
+        #expect(Histogram(infoText: times.infoText[...]) == times)
+        #expect(Histogram(infoText: "") == Histogram())
+        #expect(Histogram(infoText: "sum=x,999=1,-1=4,3=") == Histogram())
     }
 
     @Test("counts the durations below each power of two")

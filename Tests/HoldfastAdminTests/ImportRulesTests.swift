@@ -154,10 +154,9 @@ struct ImportRulesTests {
         #expect(rules.step(for: KeyHistory(state: .absent), digest: 7, here: nil) == .copy)
     }
 
-    @Test("a copy without a note is deleted only where no copy has one")
+    @Test("a copy without a note is not deleted")
     func noNote() {
         #expect(rules.step(forMissing: KeyHistory(state: .copy)) == .undecided(.unrecorded))
-        #expect(rules.step(forMissing: KeyHistory(state: .copy, canHaveNote: false)) == .drop)
     }
 
     @Test("an unreadable note counts as that of another source", arguments: [1, 32, 41])

@@ -205,7 +205,7 @@ struct MembershipDriverTests {
             withUnsafeCurrentTask { current in
                 if let current { current.cancel() }
             }
-            guard let backup = BackupRun(cluster, progress: { _, _, _ in }) else { return "no id" }
+            let backup = BackupRun(cluster) { _, _, _ in }
             do {
                 _ = try await backup.run(to: path)
                 return "completed"

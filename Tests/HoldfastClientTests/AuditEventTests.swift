@@ -27,23 +27,4 @@ struct AuditEventTests {
         #expect(page.cursor.rawValue == "c1.5-0" && page.lostGroups == 0)
         #expect(page.events.map(\.count) == [3] && page.events.map(\.handle) == [nil])
     }
-
-    @Test("only session events are read while a node runs the first release")
-    func firstRelease() async throws {
-        let old = HoldfastClient(inMemoryHandler: { words in
-            guard words[0] == Array("SESSION".utf8) else {
-                return .error("ERR unknown subcommand 'EVENTS'. Try HOLDFAST HELP.")
-            }
-            return Self.page([("handle", Self.text("h"))])
-        })
-        let page = try await old.sessions.auditPage(after: .start, limit: 10)
-        #expect(page.events.map(\.handle) == ["h"])
-        // Otherwise a user without the permission would miss events without an error.
-        let refusing = HoldfastClient(inMemoryHandler: { words in
-            words[0] == Array("SESSION".utf8) ? Self.page([]) : .error("NOPERM no")
-        })
-        await #expect(throws: HoldfastError.self) {
-            try await refusing.sessions.auditPage(after: .start, limit: 10)
-        }
-    }
 }

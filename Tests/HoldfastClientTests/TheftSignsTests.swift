@@ -65,19 +65,6 @@ struct TheftSignsTests {
         #expect(try await alert(new, in: "BR") == .moved)
     }
 
-    @Test(
-        "a cluster that takes no place at a rotation still rotates",
-        arguments: [ErrorReply.syntax, .oldLevel(needing: .placesAtRotations)]
-    )
-    func olderCluster(refusal: ErrorReply) async throws {
-        let client = HoldfastClient(inMemoryHandler: {
-            $0.contains(Array("PLACE".utf8))
-                ? RESPValue(refusal) : .map([.init("status", .text("revoked"))])
-        })
-        let token = try await logIn().token
-        #expect(try await client.sessions.rotate(token, boundTo: Origin(place: "FR")) == .revoked)
-    }
-
     @Test("a refresh sends its place")
     func refresh() async throws {
         try await trackPlaces()

@@ -39,39 +39,26 @@ extension Sessions {
         after cursor: EventCursor,
         limit: Int
     ) async throws(HoldfastError) -> AuditPage {
-        let options = ["AFTER", cursor.rawValue, "COUNT", "\(limit)"]
-        do {
-            return try await auditPage(["HOLDFAST", "EVENTS"] + options)
-        } catch {
-            // Nodes of the first release lack HOLDFAST EVENTS. While such a node is running, the
-            // cluster records only session events.
-            guard error.reply?.isUnknownSubcommand == true else { throw error }
-            return try await auditPage(["SESSION", "EVENTS", "*"] + options)
-        }
+        let map = try ReplyMap(try await events(after: cursor, limit: limit), "EVENTS")
+        return AuditPage(
+            events: try map.items("events").map(AuditEvent.init),
+            cursor: EventCursor(rawValue: try map.text("cursor")),
+            lostGroups: Int(clamping: try map.number("lost"))
+        )
     }
 
     /// Reads one page of the session events of all applications. Requires the `operator` role.
     package func eventPageOfAllApplications(after cursor: EventCursor, limit: Int)
         async throws(HoldfastError) -> EventPage
     {
-        let words = [
-            "HOLDFAST", "EVENTS", "AFTER", cursor.rawValue, "COUNT", "\(limit)", "ONLY", "SESSIONS",
-        ]
-        let arguments = words.map { Array($0.utf8) }
-        return try EventPage(await client.command(arguments, slot: nil, effect: .read))
+        try EventPage(await events(after: cursor, limit: limit, ["ONLY", "SESSIONS"]))
     }
 
-    private func auditPage(_ arguments: [String]) async throws(HoldfastError) -> AuditPage {
-        let arguments = arguments.map { Array($0.utf8) }
-        let reply = try await client.command(arguments, slot: nil, effect: .read)
-        let map = try ReplyMap(reply, "EVENTS")
-        return AuditPage(
-            events: try map.items("events").map { item throws(HoldfastError) in
-                try AuditEvent(item)
-            },
-            cursor: EventCursor(rawValue: try map.text("cursor")),
-            lostGroups: Int(clamping: try map.number("lost"))
-        )
+    private func events(after cursor: EventCursor, limit: Int, _ options: [String] = [])
+        async throws(HoldfastError) -> RESPValue
+    {
+        let words = ["HOLDFAST", "EVENTS", "AFTER", cursor.rawValue, "COUNT", "\(limit)"] + options
+        return try await client.command(words.map { Array($0.utf8) }, slot: nil, effect: .read)
     }
 }
 

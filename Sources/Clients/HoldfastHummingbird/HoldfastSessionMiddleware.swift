@@ -45,8 +45,7 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
         /// store determines how long the session lives.
         public var cookieLife: Duration?
         /// The name of a long-lived cookie, such as `__Host-device`, that a login sets and uses as
-        /// its device id; `nil` for none. See ``RequestSession/deviceRecognition``. Needs cluster
-        /// level 4.
+        /// its device id; `nil` for none. See ``RequestSession/deviceRecognition``.
         public var deviceCookieName: String?
         /// How long each call to the store may take before the request fails with 503. Above zero;
         /// default 3 s, which is longer than most elections. The client's own deadline applies too.

@@ -29,6 +29,8 @@ package struct ClusterStatus: Sendable {
             self.nodes[index].isMember = isMember
             let refusers = self.nodes.filter { $0.refuses.contains(node.id) }.map(\.name)
             self.nodes[index].refusedBy = refusers
+            self.nodes[index].isOutdated =
+                node.runsRetiredRelease || nodes.contains { $0.outdatedPeers.contains(node.id) }
         }
     }
 
@@ -42,8 +44,8 @@ package struct ClusterStatus: Sendable {
     }
 
     /// Queries the nodes. If the caller is a node, `localReport` is its report. `timeout` applies
-    /// separately to connecting and to waiting for the reply. If `cluster.id` is known, a node of
-    /// another cluster is listed with a problem instead of its report.
+    /// separately to connecting and to waiting for the reply. A node of another cluster is
+    /// listed with a problem instead of its report.
     package static func fetch(
         _ cluster: KnownCluster,
         localReport: NodeReport? = nil,
@@ -56,7 +58,7 @@ package struct ClusterStatus: Sendable {
             return await group.reduce(into: localReport.map { [$0] } ?? []) { $0.append($1) }
         }
         return ClusterStatus(nodes: nodes, groupCount: cluster.groupCount)
-            .checkingClusterID(cluster.id)
+            .checkingClusterID(cluster.admitsOtherClusters ? nil : cluster.id)
     }
 
     /// Also asks the members that the configuration lacks, or has at another address: one may lead,
@@ -84,7 +86,7 @@ package struct ClusterStatus: Sendable {
     }
 
     /// Returns the status with a problem instead of the report of each node whose cluster id is not
-    /// `id`. A node of the first release reports no id, and keeps its report.
+    /// `id`.
     func checkingClusterID(_ id: ClusterID?) -> ClusterStatus {
         let checked = nodes.map { node -> NodeReport in
             guard let error = ProbeError(about: node, in: id) else {
@@ -134,7 +136,8 @@ package struct ClusterStatus: Sendable {
         }
     }
 
-    /// The members of other groups that group 0 does not list.
+    /// The members of other groups that group 0 does not list. No command causes that, but stored
+    /// data can have it.
     package var halfRemoved: [UInt64] {
         guard let listed = leader(of: 0)?.groups[0].members else { return [] }
         return memberIDs.filter { !listed.contains($0) }
@@ -143,7 +146,7 @@ package struct ClusterStatus: Sendable {
     private var unfinishedRemovals: [String] {
         guard isPlaced else { return [] }
         return halfRemoved.map {
-            "node \($0): was removed only from group 0. Once no node runs 0.2.0, finish that with: "
+            "node \($0): was removed only from group 0. Finish that with: "
                 + "holdfast members remove --node id:\($0)"
         }
     }
@@ -182,7 +185,7 @@ package struct ClusterStatus: Sendable {
     package var notReadyReasons: [String] {
         let groups = Array(0..<groupCount)
         let leaderless = groups.filter { leader(of: $0) == nil }
-        var reasons: [String] = []
+        var reasons = outdatedNodes
         if let silence {
             reasons.append(silence)
         } else if !leaderless.isEmpty {
@@ -275,6 +278,7 @@ extension NodeReport {
             return groups.contains { $0.applied > 0 } ? "removed" : "not added yet"
         }
         var parts = isStopping ? ["stopping"] : []
+        if isOutdated { parts.append("too old for this release") }
         if !refusedBy.isEmpty {
             let names = refusedBy.joined(separator: ", ")
             parts.append("refused by \(names): put its previous disk back, or replace it")

@@ -18,7 +18,7 @@ package struct ClusterVerdict: Sendable {
     package struct Reason: Sendable {
         package enum Cause: Equatable, Sendable {
             case node(id: UInt64)
-            case members, memory, clocks, upgrade
+            case members, memory, clocks, upgrade, outdated
         }
 
         package let cause: Cause
@@ -41,7 +41,8 @@ package struct ClusterVerdict: Sendable {
             "node \($0): is a member, but its address is unknown"
         }
         let faults =
-            members.flatMap { reasons(.node(id: $0.id), [Self.problem(of: $0, groups)]) }
+            reasons(.outdated, status.outdatedNodes)
+            + members.flatMap { reasons(.node(id: $0.id), [Self.problem(of: $0, groups)]) }
             + reasons(.members, unasked + status.unfinishedChanges)
         let warnings =
             reasons(.memory, status.memoryWarnings) + reasons(.clocks, status.clockWarnings)
@@ -139,11 +140,7 @@ private struct GroupHealth {
         nodes.filter { knowsLeader($0) && $0.isCopy && $0.refusedBy.isEmpty }
     }
 
-    private var voterSets: [[UInt64]] {
-        guard let view else { return [] }
-        // An older release does not report which of its members vote.
-        return view.voterSets.isEmpty ? [view.members] : view.voterSets
-    }
+    private var voterSets: [[UInt64]] { view?.voterSets ?? [] }
 
     var refusesData: Bool {
         guard let leader else { return false }
@@ -171,6 +168,11 @@ extension ClusterStatus {
     /// What needs attention, although no node is at fault.
     package var warnings: [String] {
         memoryWarnings + clockWarnings + [unfinishedUpgrade].compactMap(\.self)
+    }
+
+    /// What the operator should know, although it needs no action.
+    package var notes: [String] {
+        pendingUpgrade.flatMap { $0.seconds == nil ? nil : ["\($0)"] } ?? []
     }
 
     fileprivate var memoryWarnings: [String] {
@@ -218,15 +220,9 @@ extension ClusterStatus {
         }
     }
 
-    /// What to report while the cluster refuses the features of its newest release.
-    package var unfinishedUpgrade: String? {
-        // A node that awaits its users is still replaying group 0, and so its earlier levels.
-        let levels = nodes.filter { !$0.isAwaitingUsers }.compactMap(\.levels)
-        guard hasAllLeaders, let active = levels.map(\.active).max(),
-            let supported = levels.map(\.supported).max(), active < supported
-        else { return nil }
-        return "the cluster is at level \(active), and refuses what needs level \(supported): "
-            + "see 'holdfast upgrade status'"
+    /// What to report while the level does not rise by itself.
+    fileprivate var unfinishedUpgrade: String? {
+        pendingUpgrade.flatMap { $0.seconds == nil ? "\($0)" : nil }
     }
 
     /// Whether any group has a leader. If none has, the lag of the nodes is unknown.

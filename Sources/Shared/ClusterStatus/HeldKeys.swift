@@ -18,11 +18,13 @@ package struct HeldKeys: Hashable, Sendable {
     package var older: [KeyID] { Array(all.prefix { $0 != active }) }
     /// The keys that were added after the active one.
     package var newer: [KeyID] { Array(all.drop { $0 != active }.dropFirst()) }
+}
 
-    var text: String { "active=\(active),all=\(all.map(\.description).joined(separator: "/"))" }
+extension HeldKeys: InfoValue {
+    var infoText: String { "active=\(active),all=\(all.map(\.description).joined(by: "/"))" }
 
-    init?(text: String?) {
-        let fields = InfoReply.fields((text ?? "")[...])
+    init?(infoText: Substring) {
+        let fields = InfoReply.fields(infoText)
         let all = (fields["all"] ?? "").split(separator: "/").compactMap { KeyID(String($0)) }
         guard let active = KeyID(String(fields["active"] ?? "")), all.contains(active) else {
             return nil

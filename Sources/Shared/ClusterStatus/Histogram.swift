@@ -85,17 +85,17 @@ package struct Histogram: Hashable, Sendable {
 
 // MARK: Text
 
-extension Histogram {
+extension Histogram: InfoValue {
     /// The text in INFO: `sum=MICROSECONDS,BUCKET=COUNT,...`.
-    package var text: String {
+    var infoText: String {
         let buckets = counts.enumerated().filter { $0.element > 0 }
         return (["sum=\(sum)"] + buckets.map { "\($0.offset)=\($0.element)" })
             .joined(separator: ",")
     }
 
-    /// Parses `text`. Unknown entries from other releases are ignored.
-    package init(_ text: String) {
-        for (name, value) in InfoReply.fields(text[...]) {
+    /// Ignores unknown entries.
+    init(infoText: Substring) {
+        for (name, value) in InfoReply.fields(infoText) {
             guard let value = UInt64(value) else { continue }
             if name == "sum" {
                 sum = value

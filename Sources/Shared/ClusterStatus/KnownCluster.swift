@@ -9,11 +9,14 @@ package import Transport
 package struct KnownCluster: Sendable {
     package var nodes: [NodeConfiguration]
     package var groupCount: Int
-    /// `nil` if the nodes run a release that does not report it.
-    package var id: ClusterID?
+    package var id: ClusterID
+    /// Whether a status shows the reports of nodes of another cluster, instead of a problem.
+    package var admitsOtherClusters = false
     /// How to connect to the nodes.
     package let encryption: Encryption
+}
 
+extension KnownCluster {
     package init(_ configuration: ClusterConfiguration, _ encryption: Encryption? = nil) {
         nodes = configuration.nodes
         groupCount = configuration.groupCount
@@ -92,22 +95,16 @@ package struct KnownCluster: Sendable {
         _ encryption: Encryption
     ) async throws(ProbeError) -> KnownCluster {
         let groups = try await MembershipView.list(of: node, using: encryption)
-        var cluster = KnownCluster(nodes: [], groupCount: groups.count, encryption)
+        var nodes: [NodeConfiguration] = []
         for member in groups.flatMap(\.members).compactMap(\.node)
-        where !cluster.nodes.contains(where: { $0.id == member.id }) {
-            cluster.nodes.append(member)
+        where !nodes.contains(where: { $0.id == member.id }) {
+            nodes.append(member)
         }
-        guard !cluster.nodes.isEmpty else {
+        guard !nodes.isEmpty else {
             throw ProbeError("is not a member of any group yet; name another node")
         }
         let info = try await InfoReply.fetch(node, using: encryption)
-        cluster.id = info["cluster_id"].flatMap { ClusterID(text: $0) }
-        return cluster
-    }
-
-    private init(nodes: [NodeConfiguration], groupCount: Int, _ encryption: Encryption) {
-        self.nodes = nodes
-        self.groupCount = groupCount
-        self.encryption = encryption
+        guard let id = ClusterID(text: info["cluster_id"] ?? "") else { throw .outdated }
+        return KnownCluster(nodes: nodes, groupCount: groups.count, id: id, encryption: encryption)
     }
 }

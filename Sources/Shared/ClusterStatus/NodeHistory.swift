@@ -20,10 +20,10 @@ package struct NodeHistory: Sendable {
     /// Adds the counters of `report`, and drops the oldest sample if there are too many.
     package mutating func record(_ report: NodeReport) {
         let lines = [
-            "uptime_in_milliseconds:\(report.uptimeMilliseconds ?? 0)",
+            "uptime_in_milliseconds:\(report.uptimeMilliseconds)",
             "unknown_ids:\(report.unknownIDs.total)", "denials:\(report.denials.total)",
         ]
-        samples.append((lines + report.latencyLines).joined(separator: ";"))
+        samples.append((lines + report.lines(of: .latency)).joined(separator: ";"))
         if samples.count > Self.samplesMax { samples.removeFirst() }
     }
 
@@ -45,7 +45,7 @@ package struct NodeHistory: Sendable {
     }
 
     /// Asks a node for its history. The result is empty if the node does not answer, which its
-    /// report shows, or if its release keeps no history.
+    /// report shows.
     package static func fetch(
         _ node: NodeConfiguration,
         using encryption: Encryption,

@@ -39,7 +39,7 @@ package struct ProbeError: Error, Hashable, CustomStringConvertible {
     }
 
     /// Creates the error for a node that reports the cluster id `found`; `nil` if that is the
-    /// expected one, or either is unknown. A node of the first release reports no id.
+    /// expected one, or either is unknown.
     init?(clusterID found: String, expected: String?) {
         guard let expected, !found.isEmpty, found != expected else { return nil }
         cause = .otherCluster

@@ -1,11 +1,7 @@
 // The status report of a node. The node creates it for INFO, the metrics, `holdfast status` and the
-// dashboard. Other nodes and the operator's tool parse it from INFO; fields that an older release
-// does not send keep their defaults.
+// dashboard. Other nodes and the operator's tool parse it from INFO (`NodeReport+Info`).
 
-package import ClusterConfig
 package import Fitness
-import HoldfastWire
-import RaftCore
 
 package struct NodeReport: Sendable {
     package var name = ""
@@ -19,12 +15,18 @@ package struct NodeReport: Sendable {
     /// `false` if the node was removed, or not added yet. Only `ClusterStatus` can know that.
     package var isMember = true
     package var version = ""
-    /// The level of group 0, and the highest that the node supports; `nil` from an older release.
-    package var levels: (active: Int, supported: Int)?
+    /// The level of group 0, and the highest that the node supports.
+    package var levels = (active: 0, supported: 0)
+    /// The time until the node raises the level; `nil` if no rise is pending.
+    package var upgradeInSeconds: Int?
+    /// Whether the operator keeps the level from rising by itself.
+    package var isUpgradeHeld = false
+    /// The ids of the peers that this node refuses, because their release or level is too old.
+    package var outdatedPeers: [UInt64] = []
     package var clusterID = ""
     package var uptimeSeconds: Int64 = 0
-    /// The moment of the report, by which rates are computed; `nil` from an older release.
-    package var uptimeMilliseconds: UInt64?
+    /// The moment of the report, by which rates are computed.
+    package var uptimeMilliseconds: UInt64 = 0
 
     /// How far the host's clock, and the time in any log, is ahead of the clocks of most hosts.
     package var clockOffsetSeconds = 0
@@ -64,7 +66,7 @@ package struct NodeReport: Sendable {
     /// The ids of all keys that the node's files need, separated by commas, with `clear` for
     /// unencrypted files; `unknown` if some files cannot be read.
     package var sealingKeysInUse = ""
-    /// The keys for data, and those for connections; `nil` without any, or from an older release.
+    /// The keys for data, and those for connections; `nil` without any.
     package var atRestKeys: HeldKeys?
     package var transportKeys: HeldKeys?
     /// Seconds until the node's certificate expires.
@@ -75,14 +77,15 @@ package struct NodeReport: Sendable {
     package var refuses: [UInt64] = []
     /// The names of the nodes that refuse this one. Only `ClusterStatus` can know them.
     package var refusedBy: [String] = []
+    /// Whether its release or level is too old for the others. Only `ClusterStatus` can know that.
+    package var isOutdated = false
     /// Whether the node was asked to stop, and only serves until its balancers have noticed that.
     package var isStopping = false
     /// Whether the node knows of its removal, and so serves no data.
     package var hasLeft = false
     /// After a start, the node admits no clients until it has the latest users.
     package var isAwaitingUsers = false
-    /// `nil` from an older release.
-    package var reload: Reload?
+    package var reload = Reload(succeededAt: 0)
     /// The backup that the node's data was restored from, if any, as `name=value,name=value`.
     package var restored: String?
 
@@ -164,7 +167,7 @@ package struct NodeReport: Sendable {
         /// Ids of the members, including learners.
         package var members: [UInt64] = []
         /// The ids of the voters: one set, or two during a change of members, each of which needs a
-        /// majority. Empty from an older release.
+        /// majority.
         package var voterSets: [[UInt64]] = []
         /// On the leader: the last durable entry of each member.
         package var matches: [(id: UInt64, match: UInt64)] = []
@@ -182,233 +185,11 @@ package struct NodeReport: Sendable {
     /// Sessions in the groups that the node leads.
     package var sessions: Int { groups.filter(\.isLeader).reduce(0) { $0 &+ $1.sessions } }
     package var values: Int { groups.filter(\.isLeader).reduce(0) { $0 &+ $1.values } }
-}
 
-// MARK: INFO
-
-extension NodeReport {
     package var withoutClientAddresses: NodeReport {
         var report = self
         report.unknownIDs.byAddress = []
         report.denials.byAddress = []
         return report
-    }
-
-    /// The lines of the section `Holdfast`.
-    package var holdfastLines: [String] {
-        var lines = [
-            "node:\(id)", "name:\(name)", "groups:\(groups.count)",
-            "led:\(groups.count(where: \.isLeader))", "disk:\(disk.rawValue)",
-            "groups_repairing:\(repairing)", "sealing_key:\(sealingKey)",
-            "sealing_keys_in_use:\(sealingKeysInUse)",
-            "disk_free_bytes:\(diskFreeBytes.map(String.init) ?? "")", "sessions:\(sessions)",
-            "cluster_id:\(clusterID)", "last_backup_time:\(lastBackup)",
-        ]
-        if let uptimeMilliseconds { lines.append("uptime_in_milliseconds:\(uptimeMilliseconds)") }
-        if let levels { lines += ["level:\(levels.active)", "level_max:\(levels.supported)"] }
-        if let atRestKeys { lines.append("at_rest_keys:\(atRestKeys.text)") }
-        if let transportKeys { lines.append("transport_keys:\(transportKeys.text)") }
-        if let certificateSeconds {
-            lines.append("tls_cert_expires_in_seconds:\(certificateSeconds)")
-        }
-        if !refuses.isEmpty {
-            lines.append("refuses_disks_of:\(refuses.map(String.init).joined(separator: ","))")
-        }
-        if !waitsFor.isEmpty { lines.append("waits_for:\(waitsFor.joined(separator: ","))") }
-        if let reload {
-            lines += [
-                "config_last_reload_successful:\(reload.isSuccessful ? 1 : 0)",
-                "config_last_reload_success_time:\(reload.succeededAt)",
-                "config_needs_restart:\(reload.pending.joined(separator: ","))",
-            ]
-        }
-        if !usedShares.isEmpty {
-            lines.append("app_memory_percent:" + Self.text(usedShares.map { ($0.key, $0.value) }))
-        }
-        if !memoryWarnings.isEmpty {
-            lines.append("memory_warnings:" + Self.text(memoryWarnings.map { ($0.rawValue, 1) }))
-        }
-        if clockOffsetSeconds != 0 { lines.append("clock_offset_seconds:\(clockOffsetSeconds)") }
-        if loggedSecondsAhead > 0 {
-            lines.append("logged_time_ahead_seconds:\(loggedSecondsAhead)")
-        }
-        if loggedSecondsBehind > 0 {
-            lines.append("logged_time_behind_seconds:\(loggedSecondsBehind)")
-        }
-        if clockDisputeSeconds > 0 { lines.append("clock_dispute_seconds:\(clockDisputeSeconds)") }
-        lines += healthLines
-        if lastLogoutList > 0 { lines.append("last_logout_list_time:\(lastLogoutList)") }
-        if !imports.isEmpty {
-            lines.append("imports:" + imports.map(String.init).joined(separator: ","))
-        }
-        if leadsLast { lines.append("leads_last:1") }
-        if isStopping { lines.append("stopping:1") }
-        if isAwaitingUsers { lines.append("awaiting_users:1") }
-        if hasLeft { lines.append("removed:1") }
-        if isPlaced { lines.append("placed:1") }
-        if let restored { lines.append("restored:\(restored)") }
-        lines += unknownIDs.lines("unknown_ids") + denials.lines("denials")
-        for (number, group) in groups.enumerated() { lines.append("group\(number):\(group.text)") }
-        return lines
-    }
-
-    private var healthLines: [String] {
-        var lines = ailment.map { ["unfit:\($0.name)"] } ?? []
-        if isOnProbation { lines.append("on_probation:1") }
-        if !badLinks.isEmpty { lines.append("bad_links:\(badLinks.joined(separator: ","))") }
-        if !storageFaults.isEmpty {
-            lines.append("storage_faults:" + storageFaults.map(\.rawValue).joined(separator: ","))
-        }
-        return lines
-    }
-
-    /// The lines of the section `Latency`.
-    package var latencyLines: [String] {
-        [
-            "reads_usec:\(reads.text)", "writes_usec:\(writes.text)", "syncs_usec:\(syncs.text)",
-            "turns_usec:\(turns.text)",
-            "peers_usec:" + Self.text(roundTrips.map { ("\($0.key)", $0.value) }),
-            "errors:" + Self.text(errors.map { ($0.key, $0.value) }),
-            "events:" + Self.text(events.map { ($0.key, $0.value) }),
-        ]
-    }
-
-    private static func text(_ counts: [(String, UInt64)]) -> String {
-        counts.sorted { $0.0 < $1.0 }.map { "\($0.0)=\($0.1)" }.joined(separator: ",")
-    }
-
-    package init(of node: NodeConfiguration, _ info: InfoReply) {
-        func list(_ name: String) -> [String] {
-            (info[name] ?? "").utf8.split(separator: UInt8(ascii: ",")).map {
-                String(decoding: $0, as: UTF8.self)
-            }
-        }
-        name = node.name
-        id = node.number
-        reportedID = info["node"].flatMap { UInt64($0) }
-        address = "\(node.host):\(node.clusterPort)"
-        version = info["holdfast_version"] ?? ""
-        if info["level"] != nil { levels = (info.number("level"), info.number("level_max")) }
-        clusterID = info["cluster_id"] ?? ""
-        uptimeSeconds = Int64(info.number("uptime_in_seconds"))
-        uptimeMilliseconds = info["uptime_in_milliseconds"].flatMap { UInt64($0) }
-        readClocks(info)
-        clients.connected = info.number("connected_clients")
-        clients.max = info.number("maxclients")
-        clients.accepted = info.number("total_connections_received")
-        clients.refused = info.number("rejected_connections")
-        memoryBytes = info.number("used_memory")
-        datasetBytes = info.number("used_memory_dataset")
-        residentBytes = info["used_memory_rss"].flatMap { Int($0) }
-        memoryBytesMax = info.number("maxmemory")
-        let warnings = Self.counts(info["memory_warnings"])
-        memoryWarnings = MemoryWarning.allCases.filter { warnings[$0.rawValue] != nil }
-        usedShares = Self.counts(info["app_memory_percent"])
-        disk = DiskCondition(rawValue: info["disk"] ?? DiskCondition.ok.rawValue) ?? .unknown
-        diskFreeBytes = info["disk_free_bytes"].flatMap { UInt64($0) }
-        repairing = info.number("groups_repairing")
-        sealingKey = info["sealing_key"] ?? ""
-        sealingKeysInUse = info["sealing_keys_in_use"] ?? ""
-        atRestKeys = HeldKeys(text: info["at_rest_keys"])
-        transportKeys = HeldKeys(text: info["transport_keys"])
-        certificateSeconds = info["tls_cert_expires_in_seconds"].flatMap { Int64($0) }
-        refuses = list("refuses_disks_of").compactMap { UInt64($0) }
-        waitsFor = list("waits_for")
-        ailment = Ailment.allCases.first { $0.name == info["unfit"] }
-        (badLinks, isOnProbation) = (list("bad_links"), info["on_probation"] == "1")
-        storageFaults = list("storage_faults").compactMap(StorageFault.init)
-        leadsLast = info["leads_last"] == "1"
-        isStopping = info["stopping"] == "1"
-        isAwaitingUsers = info["awaiting_users"] == "1"
-        hasLeft = info["removed"] == "1"
-        isPlaced = info["placed"] == "1"
-        isTogether = info["database_0"] == "together"
-        restored = info["restored"]
-        lastBackup = info["last_backup_time"].flatMap { UInt64($0) } ?? 0
-        lastLogoutList = UInt64(clamping: info.number("last_logout_list_time"))
-        reload = info["config_last_reload_success_time"].flatMap { UInt64($0) }.map(Reload.init)
-        reload?.isSuccessful = info["config_last_reload_successful"] == "1"
-        reload?.pending = list("config_needs_restart")
-        imports = list("imports").compactMap { Int($0) }
-        unknownIDs = RefusedAttempts("unknown_ids", info)
-        denials = RefusedAttempts("denials", info)
-        reads = Histogram(info["reads_usec"] ?? "")
-        writes = Histogram(info["writes_usec"] ?? "")
-        syncs = Histogram(info["syncs_usec"] ?? "")
-        turns = Histogram(info["turns_usec"] ?? "")
-        for (peer, time) in Self.counts(info["peers_usec"]) {
-            if let id = UInt64(peer) { roundTrips[id] = time }
-        }
-        // An older release also reports the first words of scripts' errors.
-        for (word, count) in Self.counts(info["errors"]) {
-            errors[ErrorLabel.of(word), default: 0] &+= count
-        }
-        events = Self.counts(info["events"])
-        groups = info.groups.map { Group($0) }
-    }
-
-    private mutating func readClocks(_ info: InfoReply) {
-        clockOffsetSeconds = info["clock_offset_seconds"].flatMap { Int($0) } ?? 0
-        loggedSecondsAhead = info.number("logged_time_ahead_seconds")
-        loggedSecondsBehind = info.number("logged_time_behind_seconds")
-        clockDisputeSeconds = info.number("clock_dispute_seconds")
-    }
-
-    private static func counts(_ text: String?) -> [String: UInt64] {
-        let fields = InfoReply.fields((text ?? "")[...])
-        return Dictionary(
-            uniqueKeysWithValues: fields.compactMap { name, value in
-                UInt64(value).map { (String(name), $0) }
-            }
-        )
-    }
-}
-
-extension NodeReport.RefusedAttempts {
-    fileprivate func lines(_ name: String) -> [String] {
-        let sources = byAddress.map { "\($0.address)=\($0.count)" }.joined(separator: ",")
-        return ["\(name):\(total)", "\(name)_by_address:\(sources)"]
-    }
-
-    fileprivate init(_ name: String, _ info: InfoReply) {
-        total = info.number(name)
-        byAddress = InfoReply.fields((info["\(name)_by_address"] ?? "")[...])
-            .compactMap { address, count in Int(count).map { (String(address), $0) } }
-            // Most attempts first; ties are sorted by address.
-            .sorted { ($1.count, $0.address) < ($0.count, $1.address) }
-    }
-}
-
-extension NodeReport.Group {
-    fileprivate var text: String {
-        let members = members.map { "\($0)" }.joined(separator: "/")
-        let matches = matches.map { "\($0.id)=\($0.match)" }.joined(separator: "/")
-        let voters = voterSets.map { $0.map { "\($0)" }.joined(separator: "/") }
-        return "role=\(role),term=\(term),leader=\(leader),commit=\(commit),applied=\(applied)"
-            + ",last=\(last),last-term=\(lastTerm),members=\(members)"
-            + ",sessions=\(sessions),values=\(values)"
-            + (voters.isEmpty ? "" : ",voters=\(voters.joined(separator: "+"))")
-            + (matches.isEmpty ? "" : ",match=\(matches)")
-    }
-
-    fileprivate init(_ fields: [Substring: Substring]) {
-        func number(_ name: Substring) -> UInt64 { fields[name].flatMap { UInt64($0) } ?? 0 }
-        role = String(fields["role"] ?? "?")
-        term = number("term")
-        leader = number("leader")
-        commit = number("commit")
-        applied = number("applied")
-        last = number("last")
-        lastTerm = number("last-term")
-        members = (fields["members"] ?? "").split(separator: "/").compactMap { UInt64($0) }
-        voterSets = (fields["voters"] ?? "").split(separator: "+").map { set in
-            set.split(separator: "/").compactMap { UInt64($0) }
-        }
-        sessions = Int(clamping: number("sessions"))
-        values = Int(clamping: number("values"))
-        for match in (fields["match"] ?? "").split(separator: "/") {
-            let numbers = match.split(separator: "=").compactMap { UInt64($0) }
-            if numbers.count == 2 { matches.append((numbers[0], numbers[1])) }
-        }
     }
 }

@@ -16,16 +16,16 @@ extension NodeReport {
             "name": .text(name), "id": .number(id), "address": .text(address),
             "up": .flag(problem == nil), "state": .text(condition), "version": .text(version),
             "uptimeSeconds": .number(uptimeSeconds), "disk": .text(disk.rawValue),
-            "diskFreeBytes": diskFreeBytes.map { .number($0) } ?? .null,
+            "diskFreeBytes": .number(diskFreeBytes),
             "memoryBytes": .number(memoryBytes), "memoryBytesMax": .number(memoryBytesMax),
-            "certificateSeconds": certificateSeconds.map { .number($0) } ?? .null,
+            "certificateSeconds": .number(certificateSeconds),
             "clients": .number(clients.connected), "clientsMax": .number(clients.max),
             "clientsRefused": .number(clients.refused), "repairing": .number(repairing),
             "restored": .text(origin), "sessions": .number(sessions), "values": .number(values),
             "lastBackupSeconds": .number(lastBackup), "unfit": .text(ailment?.name),
             "onProbation": .flag(isOnProbation), "badLinks": .list(badLinks.map { .text($0) }),
             "storageFaults": .list(storageFaults.map { .text($0.rawValue) }),
-            "residentBytes": residentBytes.map { .number($0) } ?? .null,
+            "residentBytes": .number(residentBytes),
             "roundTripMicroseconds": Self.json(roundTrips.map { ("\($0.key)", $0.value) }),
         ]
     }
@@ -33,7 +33,7 @@ extension NodeReport {
     /// The counters from which the dashboard computes rates.
     package var countersJSON: JSON {
         [
-            "uptimeMilliseconds": uptimeMilliseconds.map { .number($0) } ?? .null,
+            "uptimeMilliseconds": .number(uptimeMilliseconds),
             "reads": reads.json, "writes": writes.json, "syncs": syncs.json,
             "errors": Self.json(errors.map { ($0.key, $0.value) }),
             "events": Self.json(events.map { ($0.key, $0.value) }),
@@ -64,6 +64,15 @@ extension Histogram {
     }
 }
 
+extension PendingUpgrade {
+    fileprivate var json: JSON {
+        [
+            "format": .number(level), "target": .number(target), "held": .flag(state == .held),
+            "risesInSeconds": .number(seconds),
+        ]
+    }
+}
+
 extension ClusterStatus {
     package var json: JSON {
         let nodes: [JSON] = nodes.map { node in
@@ -71,7 +80,7 @@ extension ClusterStatus {
             return .object(
                 fields + [
                     ("leads", .number(leaderCount(of: node))), ("behind", .number(lag(of: node))),
-                    ("member", .flag(node.isMember)),
+                    ("member", .flag(node.isMember)), ("outdated", .flag(node.isOutdated)),
                 ]
             )
         }
@@ -94,11 +103,12 @@ extension ClusterStatus {
         let verdict = ClusterVerdict(self)
         return [
             "nodes": .list(nodes), "groups": .list(groups),
-            "sessions": sessions.map { .number($0) } ?? .null,
+            "sessions": .number(sessions),
             "verdict": [
                 "level": .text(verdict.level.rawValue), "text": .text(verdict.text),
-                "reasons": .list(verdict.reasons.map { .text($0.text) }),
+                "reasons": .list(verdict.reasons.map { .text($0.text) }), "notes": .texts(notes),
             ],
+            "upgrade": pendingUpgrade?.json ?? .null,
         ]
     }
 
@@ -106,10 +116,7 @@ extension ClusterStatus {
     package func holders(of group: Int) -> (voters: [NodeReport], learners: [NodeReport]) {
         guard let view = view(of: group) else { return ([], []) }
         let members = nodes.filter { view.members.contains($0.id) }
-        // An older release does not report which of its members vote.
-        let votes = { (node: NodeReport) in
-            view.voterSets.isEmpty || view.voterSets.joined().contains(node.id)
-        }
+        let votes = { (node: NodeReport) in view.voterSets.joined().contains(node.id) }
         return (members.filter(votes), members.filter { !votes($0) })
     }
 

@@ -64,7 +64,7 @@ package struct UserLoad: Sendable {
         (counts.requests, counts.errors, counts.microseconds) = (requests, errors, microseconds)
     }
 
-    /// Returns `nil` if the node does not answer. An older release has no users to report.
+    /// Returns `nil` if the node does not answer.
     package static func fetch(_ node: NodeConfiguration, using encryption: Encryption) async
         -> [UserLoad]?
     {

@@ -57,25 +57,4 @@ extension KnownCluster {
         if let first = denials.first, denials.count == nodes.count { throw .refused("\(first)") }
         throw .unavailable("no node can serve this: \(problems.joined(separator: "; "))")
     }
-
-    /// Does the same for a command that releases below a cluster level do not know.
-    package func administer(
-        _ arguments: [String],
-        since level: Int,
-        timeout: Duration = .seconds(10)
-    ) async throws(AdminFailure)
-        -> RESPValue
-    {
-        do throws(AdminFailure) {
-            return try await administer(arguments, timeout: timeout)
-        } catch {
-            guard case .refused(let text) = error, ErrorReply(text).isUnknownSubcommand else {
-                throw error
-            }
-            throw .refused(
-                "OLDLEVEL this needs cluster level \(level), and a node runs an older release; "
-                    + "nothing was done. Upgrade all nodes, then run 'holdfast upgrade finalize'"
-            )
-        }
-    }
 }

@@ -13,7 +13,7 @@ package struct UserChangeWatch {
     private let hadAccepted: Set<UInt64>
     /// The nodes that have left group 0, but still serve other groups.
     private let halfRemoved: Set<UInt64>
-    /// The change is after this index. A leader of an earlier release reports its log with a delay.
+    /// The change is after this index. A leader may report its log with a delay.
     private let committedBefore: UInt64
     /// An index of group 0 that covers the change; `nil` until a leader has reported one.
     private var target: UInt64?

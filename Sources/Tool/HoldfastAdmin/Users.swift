@@ -41,15 +41,13 @@ package struct Users: Sendable {
         async throws(AdminFailure)
         -> Bool
     {
-        let arguments = ["ADD", name, role, verifier]
-        guard let application else { return try await send(arguments) != .null }
-        return try await cluster.administer(["USERS"] + arguments + ["APP", application], since: 4)
+        try await send(["ADD", name, role, verifier] + (application.map { ["APP", $0] } ?? []))
             != .null
     }
 
     /// Returns `false` if the user does not exist.
     package func move(_ name: String, to application: String) async throws(AdminFailure) -> Bool {
-        try await cluster.administer(["USERS", "MOVE", name, application], since: 4) != .null
+        try await send(["MOVE", name, application]) != .null
     }
 
     /// Returns `false` if the user does not exist. `changes` are pairs of a property and its value.
@@ -69,12 +67,12 @@ package struct Users: Sendable {
         verifier: (_ salt: String?) -> String
     ) async throws(AdminFailure) -> Bool {
         let salt = try await salt(of: name)
-        return try await sendAtThirdLevel(["PASSWORD", name, "ADD", verifier(salt)]) != .null
+        return try await send(["PASSWORD", name, "ADD", verifier(salt)]) != .null
     }
 
     /// Returns `nil` if the user has only generated passwords, or does not exist.
     package func salt(of name: String) async throws(AdminFailure) -> String? {
-        guard case .bulk(let bytes) = try await sendAtThirdLevel(["SALT", name]) else { return nil }
+        guard case .bulk(let bytes) = try await send(["SALT", name]) else { return nil }
         return String(decoding: bytes, as: UTF8.self)
     }
 
@@ -83,27 +81,17 @@ package struct Users: Sendable {
         -> String?
     {
         let salt = try await salt(of: name)
-        for candidate in PasswordVerifier.candidates(for: Array(password.utf8), salt: salt) {
-            let reply = try await cluster.administer(
-                ["USERS", "MATCH", name, candidate.text],
-                since: 5
-            )
-            if reply == .integer(1) { return candidate.text }
+        for candidate in PasswordVerifier.candidates(for: Array(password.utf8), salt: salt)
+        where try await send(["MATCH", name, candidate.text]) == .integer(1) {
+            return candidate.text
         }
         return nil
     }
 
-    /// Whether the user once had this password. A cluster remembers that from level 6 on.
+    /// Whether the user once had this password.
     package func hasReplaced(_ password: String, of name: String) async throws(AdminFailure) -> Bool
     {
-        let reply: RESPValue
-        do { reply = try await send(["REPLACED", name]) } catch {
-            guard case .refused(let text) = error, ErrorReply(text).isUnknownSubcommand else {
-                throw error
-            }
-            return false
-        }
-        guard case .array(let salts) = reply else { return false }
+        guard case .array(let salts) = try await send(["REPLACED", name]) else { return false }
         for case .bulk(let bytes) in salts {
             let salt = bytes.isEmpty ? nil : String(decoding: bytes, as: UTF8.self)
             for candidate in PasswordVerifier.candidates(for: Array(password.utf8), salt: salt)
@@ -116,11 +104,7 @@ package struct Users: Sendable {
 
     /// Leaves a user with one password. Returns `false` if the user does not exist.
     package func discardPassword(of name: String, isOld: Bool) async throws(AdminFailure) -> Bool {
-        try await sendAtThirdLevel(["PASSWORD", name, "DISCARD", isOld ? "OLD" : "NEW"]) != .null
-    }
-
-    private func sendAtThirdLevel(_ arguments: [String]) async throws(AdminFailure) -> RESPValue {
-        try await cluster.administer(["USERS"] + arguments, since: 3)
+        try await send(["PASSWORD", name, "DISCARD", isOld ? "OLD" : "NEW"]) != .null
     }
 
     private func send(_ arguments: [String]) async throws(AdminFailure) -> RESPValue {

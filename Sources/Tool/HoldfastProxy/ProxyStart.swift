@@ -15,16 +15,7 @@ package enum ProxyStart {
     {
         let members = seeds.map { NodeConfiguration(Pulse.Member(id: 0, host: $0, port: $1)) }
         let pulse = try await firstPulse(of: members, access) { !$0.members.isEmpty }
-        if let pulse { return (pulse.members.map { NodeConfiguration($0) }, pulse.cluster) }
-        do {
-            let known = try await KnownCluster(seeds: seeds, using: access.encryption)
-            return (known.nodes, known.id?.text)
-        } catch {
-            throw ProbeError(
-                "this release lists its members only for a monitor; use --config (\(error))",
-                cause: error.cause
-            )
-        }
+        return (pulse.members.map { NodeConfiguration($0) }, pulse.cluster)
     }
 
     /// Throws unless a standalone port answers for this cluster, and accepts the login.
@@ -37,7 +28,7 @@ package enum ProxyStart {
     {
         let ports = nodes.map { NodeConfiguration($0.member, like: $0) }
         let pulse = try await firstPulse(of: ports, access) { _ in true }
-        guard let pulse, let cluster, pulse.cluster != cluster else { return }
+        guard let cluster, pulse.cluster != cluster else { return }
         throw ProbeError(
             "the nodes belong to cluster \(pulse.cluster), not to \(cluster): "
                 + "check their addresses",
@@ -45,12 +36,11 @@ package enum ProxyStart {
         )
     }
 
-    /// Returns `nil` if the node that answers runs an older release.
     private static func firstPulse(
         of nodes: [NodeConfiguration],
         _ access: ProxyAccess,
         where isUseful: (Pulse) -> Bool
-    ) async throws(ProbeError) -> Pulse? {
+    ) async throws(ProbeError) -> Pulse {
         var problems: [ProbeError] = []
         for node in nodes {
             let connection = ProbeConnection(
@@ -66,7 +56,6 @@ package enum ProxyStart {
                     throw ProbeError(error)
                 }
                 let reply = try await connection.send(["HOLDFAST", "PULSE"])
-                if reply.asError?.lacksPulse == true { return nil }
                 if let pulse = Pulse(reply), isUseful(pulse) { return pulse }
                 throw reply.asError.map(ProbeError.init) ?? ProbeError("is no member yet")
             } catch {

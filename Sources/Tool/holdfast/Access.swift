@@ -8,11 +8,11 @@ import HoldfastWire
 import NodeBasics
 
 extension KnownCluster {
-    /// Sends a subcommand of HOLDFAST that needs cluster level 4. Ends the process if it fails.
+    /// Sends a subcommand of HOLDFAST. Ends the process if it fails.
     @discardableResult
     func require(_ arguments: [String], timeout: Duration = .seconds(10)) async -> RESPValue {
         do {
-            return try await administer(arguments, since: 4, timeout: timeout)
+            return try await administer(arguments, timeout: timeout)
         } catch {
             CommandFailure(from: error).exit()
         }

@@ -98,9 +98,6 @@ extension HoldfastError {
         switch code {
         case .refused where refusal?.isAboutLogin == true:
             return "\(message) (\(effect); check --user and the password)"
-        case .refused where reply?.isUnknownSubcommand == true:
-            return "a node runs an older release, which lacks this command; see 'holdfast upgrade "
-                + "status' (\(message))"
         case .refused, .invalidArgument: return message
         case .deadlineExceeded:
             return "the cluster did not answer in time; \(effect) (\(message)). 'holdfast status' "

@@ -202,10 +202,6 @@ struct ClusterOptions: ParsableArguments {
         }
     }
 
-    /// Returns the cluster's id, 32 hexadecimal digits; `nil` if its nodes run a release that does
-    /// not report it.
-    func id() async -> String? { await discover().id?.text }
-
     func load() -> ClusterConfiguration {
         guard file.path != nil else {
             fail(

@@ -526,7 +526,7 @@ extension ClusterStatus {
     /// initial id when a test changes it with `reconfigure`.
     static func fetch(_ configuration: ClusterConfiguration) async -> ClusterStatus {
         var cluster = KnownCluster(configuration)
-        cluster.id = nil
+        cluster.admitsOtherClusters = true
         return await fetch(cluster)
     }
 }

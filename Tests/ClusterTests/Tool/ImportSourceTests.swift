@@ -111,7 +111,7 @@ struct ImportSourceTests {
         try await TestCluster.withNode { cluster, here in
             let redis = try await Redis(cluster)
             try ask(redis.port, "MSET a 1 b 1 c 1 secret 1 e 1")
-            try cluster.importing("\(redis.url) --resume 7", 0, "5 keys copied")
+            try cluster.importing(redis.url, 0, "5 keys copied")
             try ask(here, "EXPIRE a 900; SET b 2; GETEX c EX 900; SET secret 2")
             try ask(redis.port, "DEL a b; MSET c out secret out")
             let list = cluster.directory + "/list"
@@ -273,14 +273,16 @@ struct ImportSourceTests {
             let relay = try redis.relay(atScan: 3, "FLUSHALL")
             defer { relay.close() }
             let line = "redis://r:secret@127.0.0.1:\(relay.port) --prefer source"
-            #expect(try !cluster.importing(line, 69, "flushed during").contains("--resume"))
+            #expect(
+                try !cluster.importing(line, 69, "flushed during").contains("run the command again")
+            )
             #expect(try ask(here, "DBSIZE") == ":600")
             withExtendedLifetime(redis) {}
         }
     }
 
-    @Test("a resumed run also reports the problems of the run that has lost its connection")
-    func resume() async throws {
+    @Test("a repeat also reports the problems of the run that has lost its connection")
+    func repeatAfterLoss() async throws {
         try await TestCluster.withNode { cluster, here in
             let redis = try await Redis(cluster)
             try redis.fill(600)
@@ -288,8 +290,8 @@ struct ImportSourceTests {
             let cut = try redis.relay(atScan: 3)
             defer { cut.close() }
             let text = try cluster.importing(cut.url, 69, "connection")
-            let advice = try #require(text.firstMatch(of: /--resume \d+/)).output
-            try cluster.importing("\(redis.url) \(advice)", 1, "40 keys cannot be copied")
+            #expect(text.contains("run the command again"))
+            try cluster.importing(redis.url, 1, "40 keys cannot be copied")
             #expect(try ask(here, "DBSIZE") == ":600")
             withExtendedLifetime(redis) {}
         }

@@ -166,7 +166,8 @@ def check_sessions(browser: Browser) -> None:
     browser.click("#find button")
     browser.expect(f"1 session of {SUBJECT} in default")
     for fragment, text in [("/sessions/../a", "not a valid name"), ("/sessions/none/a", "there is no application"),
-                           ("%ff", "not valid text"), ("/events/routine", f"{SUBJECT} in shop")]:
+                           ("/sessions/default/%ff", "not valid text"),
+                           ("/events/routine", f"{SUBJECT} in shop")]:
         browser.value(f"location.hash = '{fragment}'")
         browser.expect(text)
 

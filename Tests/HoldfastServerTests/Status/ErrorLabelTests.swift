@@ -46,13 +46,6 @@ struct ErrorLabelTests {
         #expect(bench.node.report().errors == ["OOM": 1])
     }
 
-    @Test("the words of an older node's scripts are not passed on")
-    func olderNode() throws {
-        let info = InfoReply("errors:ERR=1,OOM=2,sess:secret=3,job=4,SCRIPT=5\r\n")
-        let report = NodeReport(of: try TestNode.configuration().nodes[0], info)
-        #expect(report.errors == ["ERR": 1, "OOM": 2, "OTHER": 7, "SCRIPT": 5])
-    }
-
     /// `scripts/check` verifies that the reference has every error of the source.
     @Test("each first word in the reference is a label")
     func reference() throws {

@@ -3,7 +3,7 @@
 // An error with an unknown prefix counts as a refusal, so the client does not retry it.
 
 import Bytes
-package import HoldfastWire
+import HoldfastWire
 
 /// The meaning of an error reply for the retry logic.
 enum ServerError: Equatable {
@@ -41,12 +41,4 @@ enum ServerError: Equatable {
         default: self = .refused(HoldfastError.Refusal(rawValue: error.code), error.message)
         }
     }
-}
-
-extension HoldfastError {
-    /// The server's reply, if it has refused the call.
-    package var reply: ErrorReply? { refusal.map { ErrorReply("\($0.rawValue) \(message)") } }
-
-    /// Whether the cluster's level or a node's release lacks an option.
-    var isTooNewForCluster: Bool { reply == .syntax || reply?.neededLevel != nil }
 }

@@ -27,8 +27,7 @@ enum Handshake {
         return HoldfastError(.refused, outcome: .notDone, message: message, refusal: refusal)
     }
 
-    /// Returns the error if the reply to `infoCommand` has another cluster id than `expected`. A
-    /// node of the first release reports none.
+    /// Returns the error if the reply to `infoCommand` has another cluster id than `expected`.
     static func clusterError(_ info: [UInt8], expected: String) -> HoldfastError? {
         let name = "cluster_id:".utf8
         let lines = info.split { $0 == UInt8(ascii: "\r") || $0 == UInt8(ascii: "\n") }

@@ -155,7 +155,7 @@ public struct Policy: Hashable, Sendable {
     /// The maximum number of live sessions per subject; `nil` for no limit.
     public var cap: SessionOptions.Cap?
     /// Whether ``cap`` counts and ends only this policy's sessions, instead of all that the subject
-    /// has. Needs cluster level 4.
+    /// has.
     public var countsOwnSessions = false
     /// The age at which a token should be rotated; `nil` for never.
     public var rotateAfter: Duration?
@@ -179,11 +179,11 @@ public struct Policy: Hashable, Sendable {
     /// The action when a token is presented from an origin that does not match.
     public var mismatch = MismatchRule.refuse
     /// Whether sessions remember their last places, and report changes in events and in
-    /// ``ValidSession/placeAlert``. It refuses no token. Needs cluster level 4.
+    /// ``ValidSession/placeAlert``. It refuses no token.
     public var tracksPlaces = false
     /// How often the use of a session is written to the disks: at most twelve hours, and in effect
     /// at most a quarter of the idle timeout. A session can outlive that timeout by as long. `nil`,
-    /// and the minimum, is a sixteenth of the timeout or a minute. Needs cluster level 5.
+    /// and the minimum, is a sixteenth of the timeout or a minute.
     public var touchEvery: Duration?
 
     /// Creates a policy without limits.

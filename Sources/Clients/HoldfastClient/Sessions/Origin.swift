@@ -10,7 +10,7 @@ public struct Origin: Hashable, Sendable {
     /// The `User-Agent` of the request. The server uses the first 1,024 bytes.
     public var agent: String?
     /// A label such as a country, for ``Policy/tracksPlaces``. The server uses the first 64 bytes.
-    /// Without a label, the place is the network of ``ip``. Needs cluster level 4.
+    /// Without a label, the place is the network of ``ip``.
     public var place: String?
 
     /// Creates an origin; `nil` means unknown.

@@ -32,7 +32,7 @@ public struct SessionOptions: Sendable {
     /// A device label to show in session lists; at most 256 bytes.
     public var device: String?
     /// A long-lived random text that identifies the device, such as a cookie; 1 to 256 bytes. The
-    /// answer is ``Session/deviceRecognition``. Needs cluster level 4.
+    /// answer is ``Session/deviceRecognition``.
     public var deviceID: String?
     /// The place of the login; see ``Origin/place``.
     public var place: String?

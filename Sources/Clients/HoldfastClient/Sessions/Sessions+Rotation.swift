@@ -93,24 +93,12 @@ extension Sessions {
         }
         try arguments.addSeconds("GRACE", grace, minimum: 0)
         try arguments.addLogin(assurance, methods)
-        let budget = TimeBudget(deadline ?? client.configuration.deadline)
-        func rotate(at place: String?) async throws(HoldfastError) -> Rotation {
-            var arguments = arguments
-            if let origin {
-                arguments.addOrigin(
-                    Origin(ip: origin.ip ?? "", agent: origin.agent ?? "", place: place)
-                )
-            }
-            return try Rotation(
-                try await send(arguments, token.id.handle.slot, .idempotent, budget.remaining())
+        if let origin {
+            arguments.addOrigin(
+                Origin(ip: origin.ip ?? "", agent: origin.agent ?? "", place: origin.place)
             )
         }
-        do {
-            return try await rotate(at: origin?.place)
-        } catch  where origin?.place != nil && error.isTooNewForCluster {
-            // A cluster below level 5 takes no place here, and the login must not fail for that.
-            return try await rotate(at: nil)
-        }
+        return try Rotation(try await send(arguments, token.id.handle.slot, .idempotent, deadline))
     }
 }
 

@@ -75,7 +75,7 @@ extension Sessions {
         )
     }
 
-    /// Returns the events of a subject that the cluster still keeps. Needs cluster level 4.
+    /// Returns the events of a subject that the cluster still keeps.
     ///
     /// - Parameters:
     ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
@@ -97,7 +97,7 @@ extension Sessions {
     }
 
     /// Permanently ends a subject's sessions, deletes its known devices, and erases its name,
-    /// addresses and labels from its events. Needs cluster level 4.
+    /// addresses and labels from its events.
     ///
     /// One administrative event still names the subject. Backups and audit trails are not changed.
     ///

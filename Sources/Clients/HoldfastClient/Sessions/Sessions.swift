@@ -42,7 +42,6 @@ public struct Sessions: Sendable {
                 ReplyMap(try await send(arguments, slot, .idempotent, deadline), "SESSION CREATE")
             )
         }
-        // With its own token the client needs no cluster level 3.
         let token = SessionToken(Self.mint(slot: slot))
         return try await create(token, for: subject, options, deadline: deadline)
     }
@@ -210,7 +209,7 @@ public struct Sessions: Sendable {
     }
 
     /// Permanently ends those sessions of a subject in which a field has a value, such as the `sid`
-    /// of an identity provider. The devices stay trusted. Needs cluster level 6.
+    /// of an identity provider. The devices stay trusted.
     ///
     /// - Parameters:
     ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.

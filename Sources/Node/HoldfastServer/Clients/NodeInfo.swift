@@ -67,25 +67,18 @@ struct NodeInfo {
                 "tcp_port:\(port == .cluster ? localNode.clusterPort : localNode.standalonePort)",
                 "uptime_in_seconds:\(node.uptimeSeconds)",
             ]
-        case "Clients":
-            return [
-                "connected_clients:\(report.clients.connected)",
-                "maxclients:\(report.clients.max)",
-            ]
+        case "Clients": return report.lines(of: .clients)
         case "Memory": return memoryLines(report)
         case "Persistence":
             let status = report.disk == .stalled || report.disk == .full ? "err" : "ok"
             return ["loading:0", "aof_enabled:1", "aof_last_write_status:\(status)"]
         case "Stats":
-            return [
-                "evicted_clients:\(report.clients.evicted)",
+            return report.lines(of: .stats) + [
                 "trimmed_records:\(node.board.trimmedCount)",
                 "writes_slowed_ms:\(node.memoryWatch.withLockedValue(\.slowedMilliseconds))",
                 "longest_turn_cpu_usec:\(node.longestTurn.withLockedValue(\.microseconds))",
                 "longest_turn_steps:\(node.longestTurn.withLockedValue(\.steps))",
-                "total_connections_received:\(report.clients.accepted)",
                 "total_commands_processed:\(node.answeredRequests)",
-                "rejected_connections:\(report.clients.refused)",
                 "total_error_replies:\(report.errors.values.reduce(0, +))",
             ]
         case "Replication": return ["role:master", "connected_slaves:0"]
@@ -109,11 +102,11 @@ struct NodeInfo {
         case "Holdfast" where confinement != nil || isStranger:
             var shared = report.withoutClientAddresses
             shared.usedShares = [:]
-            return shared.holdfastLines
+            return shared.lines(of: .holdfast)
         case "History" where confinement != nil: return []
         case "Users" where isMonitor: return node.userLoads.enumerated().map { $1.line($0) }
-        case "Holdfast": return report.holdfastLines
-        case "Latency": return report.latencyLines
+        case "Holdfast": return report.lines(of: .holdfast)
+        case "Latency": return report.lines(of: .latency)
         case "History": return node.history.withLockedValue(\.lines)
         case "Commandstats": return node.commandReports.map(\.commandStatsLine)
         case "Latencystats": return node.commandReports.map(\.latencyStatsLine)
@@ -122,16 +115,13 @@ struct NodeInfo {
     }
 
     private func memoryLines(_ report: NodeReport) -> [String] {
-        let resident = report.residentBytes.map { ["used_memory_rss:\($0)"] } ?? []
         let parts = node.board.memoryParts.map { "used_memory_\($0.name):\($0.bytes)" }
-        return [
-            "used_memory:\(report.memoryBytes)", "maxmemory:\(report.memoryBytesMax)",
-            "maxmemory_policy:noeviction", "used_memory_dataset:\(report.datasetBytes)",
-            "mem_clients_normal:\(report.clients.memoryBytes)",
+        return report.lines(of: .memory) + [
+            "maxmemory_policy:noeviction",
             "mem_backlog:\(node.shared.memory.withLockedValue(\.use.backlog))",
             "allocator_frag_bytes:\(node.memoryWatch.withLockedValue(\.unusedBytes))",
             "total_system_memory:\(node.memoryWatch.withLockedValue(\.hostBytes))",
-        ] + resident + parts
+        ] + parts
     }
 }
 

@@ -61,23 +61,21 @@ struct Metrics {
             "Time at which this node last learned that the list of logouts is current, or 0.",
             report.lastLogoutList
         )
-        if let reload = report.reload {
-            output.gauge(
-                "holdfast_config_last_reload_successful",
-                "0 if the last SIGHUP could not read the configuration, keys or certificates.",
-                reload.isSuccessful ? 1 : 0
-            )
-            output.gauge(
-                "holdfast_config_last_reload_success_timestamp_seconds",
-                "Time of the last successful reload, or of the start.",
-                reload.succeededAt
-            )
-            output.gauge(
-                "holdfast_config_pending_settings",
-                "Settings that a reload found changed, and that need a restart.",
-                reload.pending.count
-            )
-        }
+        output.gauge(
+            "holdfast_config_last_reload_successful",
+            "0 if the last SIGHUP could not read the configuration, keys or certificates.",
+            report.reload.isSuccessful ? 1 : 0
+        )
+        output.gauge(
+            "holdfast_config_last_reload_success_timestamp_seconds",
+            "Time of the last successful reload, or of the start.",
+            report.reload.succeededAt
+        )
+        output.gauge(
+            "holdfast_config_pending_settings",
+            "Settings that a reload found changed, and that need a restart.",
+            report.reload.pending.count
+        )
         output.family(
             "holdfast_peer_round_trip_seconds",
             .gauge,

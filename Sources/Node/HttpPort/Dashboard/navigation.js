@@ -3,7 +3,6 @@
 //     #/nodes, #/applications, ...     a page; without a fragment, the overview
 //     #/events/LIST                    one list of events
 //     #/sessions/APPLICATION/SUBJECT   a search
-//     #SUBJECT                         a search in the default application, as in released links
 
 const tabs = [...byId("tabs").children];
 const pageOf = (tab) => tab.dataset.page;
@@ -12,11 +11,8 @@ const searchAddress = ({ app, subject }) => `#/sessions/${app}/${encodeURICompon
 
 /** Returns the name of the page in the address, and the parts after it, still encoded. */
 function readAddress() {
-  const fragment = location.hash.slice(1);
-  if (fragment === "" || fragment === "/") return ["overview"];
-  const [start, page, ...parts] = fragment.split("/");
-  const isPage = start === "" && tabs.some((tab) => pageOf(tab) === page);
-  return isPage ? [page, ...parts] : ["sessions", defaultApplication, fragment];
+  const [, page, ...parts] = location.hash.split("/");
+  return tabs.some((tab) => pageOf(tab) === page) ? [page, ...parts] : ["overview"];
 }
 
 function findEncoded(app, encodedSubject) {

@@ -35,8 +35,8 @@ function percentile99(buckets) {
   return null;
 }
 
-/** Returns a node's milliseconds since its start. An older release reports only seconds. */
-const uptime = (counters) => counters.uptimeMilliseconds ?? counters.uptimeSeconds * 1000;
+/** Returns a node's milliseconds since its start. */
+const uptime = (counters) => counters.uptimeMilliseconds;
 
 /** Returns the rates per second between two samples; `null` if the node has restarted. */
 function ratesBetween(earlier, later) {
@@ -44,7 +44,7 @@ function ratesBetween(earlier, later) {
   const elapsed = later.at - earlier.at;
   if (uptime(now) < uptime(before) || uptime(now) < elapsed) return null;
   // The node's own clock is exact, however long its report was cached or under way.
-  const seconds = (now.uptimeMilliseconds === null ? elapsed : uptime(now) - uptime(before)) / 1000;
+  const seconds = (uptime(now) - uptime(before)) / 1000;
   const rate = (count) => Math.max(0, count(now) - count(before)) / seconds;
   // A node that has just started replays its log, and counts old events again.
   const events = (kind) =>

@@ -34,7 +34,8 @@ function showHealth(cluster, all) {
     ...reasonsByZone(cluster),
     isInDoubt && `If only ${viewer.node} is cut off, the other nodes may still serve.`,
   ].filter(Boolean);
-  showVerdict(level === "ok" && reasons.length > 0 ? "warning" : level, text, reasons);
+  showVerdict(level === "ok" && reasons.length > 0 ? "warning" : level, text,
+    [...reasons, ...cluster.verdict.notes ?? []]);
   byId("others").hidden = !isInDoubt || viewer.others.length === 0;
   setText("source", `Holdfast, as ${viewer.node} saw it at ${clock(latest.at)}`);
 }

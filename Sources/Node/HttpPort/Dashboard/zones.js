@@ -1,8 +1,7 @@
 // Sorts the nodes into the zones of the configuration, and shows the state of each zone.
 
-/** Returns the name of a node's zone; `null` if it has none. During an upgrade, a load balancer
- * may pass the page's requests to an older release, which reports no zones. */
-const zoneOf = ({ name }) => (Object.hasOwn(viewer.zones ?? {}, name) ? viewer.zones[name] : null);
+/** Returns the name of a node's zone; `null` if it has none. */
+const zoneOf = ({ name }) => (Object.hasOwn(viewer.zones, name) ? viewer.zones[name] : null);
 
 /** Returns the zones, by name. Nodes without a zone come last; if all are such, there is no title. */
 function zonesOf(all) {

@@ -35,7 +35,7 @@ package struct BackupDirectory {
     private let now: Date
 
     package init(_ path: String, of known: KnownCluster) {
-        self.init(path, cluster: known.id?.text ?? "", at: Date())
+        self.init(path, cluster: known.id.text, at: Date())
     }
 
     init(_ path: String, cluster: String, at now: Date) {

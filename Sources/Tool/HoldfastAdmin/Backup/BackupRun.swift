@@ -36,21 +36,17 @@ package struct BackupRun {
     private static let readTimeout = Duration.seconds(30)
 
     private let cluster: KnownCluster
-    private let id: ClusterID
     private let progress: Progress
 
-    /// Returns `nil` if the cluster's id is not known.
-    package init?(_ cluster: KnownCluster, progress: @escaping Progress) {
-        guard let id = cluster.id else { return nil }
+    package init(_ cluster: KnownCluster, progress: @escaping Progress) {
         self.cluster = cluster
-        self.id = id
         self.progress = progress
     }
 
     /// Writes the backup to `path`, which must not exist. Returns its size in bytes.
     package func run(to path: String) async throws(BackupError) -> UInt64 {
         let header = BackupHeader(
-            cluster: id,
+            cluster: cluster.id,
             groupCount: cluster.groupCount,
             takenAt: UInt64(max(0, time(nil))) * 1_000
         )
@@ -91,7 +87,7 @@ package struct BackupRun {
         // With the id, `fetch` would hide a leader of another cluster. `checkCluster` must see that
         // leader to report a configuration error (exit code 78).
         var anyCluster = cluster
-        anyCluster.id = nil
+        anyCluster.admitsOtherClusters = true
         var copyFailure: String?
         var status = ClusterStatus(nodes: [], groupCount: cluster.groupCount)
         for attempt in 0..<Self.attemptsMax {
@@ -211,12 +207,12 @@ package struct BackupRun {
         of node: NodeConfiguration
     ) throws(CopyError) {
         guard let found = ClusterID.parse(snapshotPrefix: firstChunk[...]),
-            found != id
+            found != cluster.id
         else { return }
         throw .reason(
             .configuration(
                 "\(node.name) belongs to cluster \(found.text), but the configuration is for "
-                    + "\(id.text): use the cluster's own configuration"
+                    + "\(cluster.id.text): use the cluster's own configuration"
             )
         )
     }
@@ -230,7 +226,7 @@ package struct BackupRun {
         guard case .array(let parts) = reply, parts.count == 2,
             case .integer(let term) = parts[0], let term = UInt64(exactly: term),
             case .integer(let index) = parts[1], let index = UInt64(exactly: index)
-        else { throw .retryable("it does not support backups: is it an older release?") }
+        else { throw .retryable("it sent an unexpected reply to the request for a snapshot") }
         return LogPosition(term: Term(term), index: LogIndex(index))
     }
 

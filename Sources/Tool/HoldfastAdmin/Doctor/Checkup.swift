@@ -23,6 +23,7 @@ package struct Checkup {
     private let options: String
     private let verdict: ClusterVerdict
 
+    package var notes: [String] { status.notes }
     private var status: ClusterStatus { facts.status }
     private var answering: [NodeReport] { status.nodes.filter { $0.isMember && $0.problem == nil } }
 
@@ -74,6 +75,13 @@ package struct Checkup {
                     "Synchronize the clock of each machine",
                     "timedatectl set-ntp true"
                 )
+            case .outdated:
+                add(
+                    .upgrade,
+                    reason.text,
+                    "Follow docs/operations/upgrade.md, and check",
+                    tool("status")
+                )
             // These have checks of their own.
             case .memory, .upgrade: break
             }
@@ -81,7 +89,7 @@ package struct Checkup {
         // With `replicas`, group 0 has learners permanently.
         let groups = (status.isPlaced ? 1 : 0)..<status.groupCount
         if groups.compactMap(status.view).contains(where: {
-            !$0.voterSets.isEmpty && $0.voterSets != [$0.members]
+            $0.voterSets != [$0.members]
         }) {
             add(
                 .nodes,
@@ -362,7 +370,7 @@ package struct Checkup {
                 restartAfter: remedy
             )
         }
-        if let refused = names({ $0.reload?.isSuccessful == false }) {
+        if let refused = names({ !$0.reload.isSuccessful }) {
             add(
                 .settings,
                 "\(refused): the last reload failed, so the node may not start again",
@@ -370,7 +378,7 @@ package struct Checkup {
                 Self.reload
             )
         }
-        if let pending = names({ $0.reload?.pending.isEmpty == false }) {
+        if let pending = names({ !$0.reload.pending.isEmpty }) {
             add(
                 .settings,
                 "\(pending): the file has changes that only the next start brings into force",
@@ -380,17 +388,20 @@ package struct Checkup {
     }
 
     private mutating func checkUnfinishedWork() {
-        if Set(answering.map { "\($0.version) \($0.levels?.supported ?? 0)" }).count > 1 {
+        let isMixed = Set(answering.map { "\($0.version) \($0.levels.supported)" }).count > 1
+        // An outdated node has its finding, and must not be upgraded alone.
+        if isMixed, status.outdatedNodes.isEmpty {
             let releases = answering.map { "\($0.name): \($0.version)" }.joined(separator: ", ")
             add(
                 .upgrade,
                 "The nodes run different releases (\(releases)), so new features are refused",
                 restartAfter: "Install the newest on each"
             )
-        } else if status.unfinishedUpgrade != nil {
+        } else if let upgrade = status.pendingUpgrade, upgrade.seconds == nil {
+            let state = upgrade.state == .held ? "is held" : "is not finished"
             add(
                 .upgrade,
-                "The upgrade is not finished, so new features and protections are off",
+                "The upgrade \(state), so new features and protections are off",
                 "If you will not return to the previous release",
                 tool("upgrade finalize")
             )

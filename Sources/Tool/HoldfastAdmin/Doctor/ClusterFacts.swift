@@ -79,7 +79,7 @@ extension ClusterFacts {
         }
         configurations[node] = texts(report["settings"])
         guard case .array(let items)? = report["setup"] else {
-            return gaps.append("the set-up of \(node) (it runs an older release)")
+            return gaps.append("the set-up of \(node) (its reply lacks that)")
         }
         warnings += items.map(ReplyFields.init).map {
             Warning(node: node, message: $0.text("message") ?? "?", details: texts($0["details"]))

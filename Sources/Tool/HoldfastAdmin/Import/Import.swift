@@ -65,12 +65,7 @@ package final class Import {
         let named = GlobPattern(pattern.utf8)
         try await scanHere(matching: "*") { keys throws(ProbeError) in
             let others = keys.filter { !named.matches($0) }
-            let (known, own) = (
-                try await target.histories(of: others), try await target.own(among: others)
-            )
-            guard zip(others, known).contains(where: { $1.isCopy && !own.contains($0) }) else {
-                return
-            }
+            guard try await target.histories(of: others).contains(where: \.isCopy) else { return }
             throw ProbeError(
                 "the import has also copied keys that --match excludes, and it can "
                     + "only end for all; nothing was done. After the last source, run --finish "
@@ -121,7 +116,7 @@ package final class Import {
         }
         guard !spared.isEmpty else { return }
         onWarning?(
-            "\(spared.count) keys from before --again or cluster level 4 were left alone, "
+            "\(spared.count) keys from before this import were left alone, "
                 + "although the source may have changed or deleted them; --compare --list FILE "
                 + "names those that differ"
         )
@@ -150,7 +145,7 @@ package final class Import {
     private func prepareFirstRun() async throws(ProbeError) {
         guard !isAgain, await target.isRestored() else { return }
         try await target.beginRestored()
-        // Without a rule, any restore undoes logouts, and earlier releases allow this import.
+        // Without a rule, any restore undoes logouts, so this is no error.
         onWarning?(
             "this cluster is from a backup. If its predecessor imported this source after that "
                 + "backup, sessions that ended there are valid again: to end all, send FLUSHDB in "
@@ -165,12 +160,7 @@ package final class Import {
                     + "another source: change to that now, with --new-source"
             )
         }
-        if !target.hasReceipts {
-            onWarning?(
-                "below cluster level 4 an import does not notice another source, nor the logout of "
-                    + "a key that was written here; upgrade the cluster"
-            )
-        } else if source.origin.servers == 0 {
+        if source.origin.servers == 0 {
             onWarning?(
                 "the source does not report its run id, so a restart or a flush is noticed only if "
                     + "most keys are missing; grant its user +info"
@@ -189,11 +179,10 @@ package final class Import {
             }
             let missing = try await source.missing(known.map(\.0))
             let rules = source.rules(preferring: preference)
-            let own = try await target.own(among: Array(missing))
-            for (key, history) in known where !own.contains(key) {
+            for (key, history) in known {
                 survey.add(history, isMissing: missing.contains(key), by: rules(key))
             }
-            found += missing.filter { !own.contains($0) }
+            found += missing
         }
         return (survey, found)
     }
@@ -228,7 +217,7 @@ package final class Import {
                     "\(text); nothing was done. To accept that, add --prefer source"
                 )
             }
-            if target.hasReceipts { onWarning?(text) }
+            onWarning?(text)
         }
         try refuseIfEmptied(survey, effect: "nothing was done")
         if isNew { try await sources.replace(survey.otherSources, by: current) }
@@ -275,10 +264,6 @@ package final class Import {
         var written: [Key] = []
         let rules = source.rules(preferring: preference)
         var keys = skippingLongNames(all)
-        for index in keys.indices where !target.hasReceipts {
-            guard case .present("list", _, _) = keys[index].value else { continue }
-            keys[index].value = .unsupported("a list, which needs cluster level 4")
-        }
         for _ in 0..<Self.rounds where !keys.isEmpty {
             let histories = try await target.histories(of: keys.map(\.name))
             let steps = try await steps(keys, histories, rules)
@@ -347,11 +332,7 @@ package final class Import {
     /// Counts the result of a step, or returns the key if it needs another one.
     private func record(_ step: ImportRules.Step, on key: Key, _ reply: RESPValue) -> Key? {
         if let error = reply.asError { return (key.name, key.value.refused(error.message)) }
-        var step = step
-        if reply != .integer(1) {
-            guard !target.hasReceipts else { return key }
-            step = isAgain ? .spare : .keep
-        }
+        guard reply == .integer(1) else { return key }
         switch (step, key.value) {
         case (_, .unsupported(let reason)):
             count(.skipped, key.name, reason)

@@ -91,8 +91,6 @@ struct KeyHistory {
     /// The deadline at the source when the key was last read there; -1 for none.
     var deadline: Int64 = -1
     var note: CopyNote?
-    /// False below cluster level 4, where no copy has a note.
-    var canHaveNote = true
 
     var isCopy: Bool { [.copy, .renewed, .changed].contains(state) }
     var isEarlier: Bool { state == .earlier || note?.isEarlier == true }
@@ -113,7 +111,7 @@ struct ImportRules {
 
     enum Doubt: String {
         case otherSource = "copied from another source, or before a restart or failover"
-        case unrecorded = "copied without a record of its source, as below cluster level 4"
+        case unrecorded = "copied without a record of its source"
         case otherValue = "copied from the previous source, and different at this one"
         case lost = "missing at a source that has flushed or evicted keys, or reset its statistics"
         case expired = "in use here; expired at the source, or deleted there before that"
@@ -177,7 +175,7 @@ struct ImportRules {
 
     /// Returns why the key's absence at the source may be no logout.
     func doubt(aboutMissing key: KeyHistory) -> Doubt? {
-        guard let note = key.note else { return key.canHaveNote ? .unrecorded : nil }
+        guard let note = key.note else { return .unrecorded }
         guard !note.origin.differs(from: origin) else { return .otherSource }
         if isFlushed(since: key) { return .lost }
         if isVerified(key), note.origin.evictions != origin.evictions { return .lost }

@@ -8,8 +8,6 @@ import Keyspace
 
 final class ImportTarget {
     private(set) var reader: KeyReader
-    /// False below cluster level 4. Then each key counts as a copy, until a step on it returns 0.
-    private(set) var hasReceipts = true
     /// Whether a step was refused because the import has ended.
     private(set) var hasEnded = false
     private let cluster: KnownCluster
@@ -56,15 +54,13 @@ final class ImportTarget {
         guard try await isRunning() else { throw refusal(.importEnded) }
     }
 
-    /// Also finds out whether the cluster `hasReceipts`.
     func isRunning() async throws(ProbeError) -> Bool {
-        // No key is ever dropped in this state, and a middle part changes none.
-        let probe = hasReceipts ? "IMPORT.DROP probe own" : "IMPORT.PUT probe set -1 1 3 -"
-        guard let error = try await send([words(probe)])[0].asError else { return true }
-        guard hasReceipts, error != .importEnded else { return error != .importEnded }
-        guard ["ERR", "OLDLEVEL"].contains(error.code) else { throw refusal(error) }
-        hasReceipts = false
-        return try await isRunning()
+        // No key is ever dropped in this state.
+        guard let error = try await send([words("IMPORT.DROP probe own")])[0].asError else {
+            return true
+        }
+        guard error == .importEnded else { throw refusal(error) }
+        return false
     }
 
     func isRestored() async -> Bool {
@@ -73,7 +69,7 @@ final class ImportTarget {
 
     /// Begins the first import after a restore. The cluster refuses that for session keys.
     func beginRestored() async throws(ProbeError) {
-        if hasReceipts { try await require(words("IMPORT.BEGIN RESTORED")) }
+        try await require(words("IMPORT.BEGIN RESTORED"))
     }
 
     /// Returns whether an import was running.
@@ -82,10 +78,7 @@ final class ImportTarget {
     }
 
     func histories(of keys: Words) async throws(ProbeError) -> [KeyHistory] {
-        guard hasReceipts else {
-            return keys.map { _ in KeyHistory(state: .copy, canHaveNote: false) }
-        }
-        return try await send(keys.map { words("IMPORT.STATE", [$0]) }).map {
+        try await send(keys.map { words("IMPORT.STATE", [$0]) }).map {
             reply throws(ProbeError) in
             guard case .array(let items) = reply, items.count == 3,
                 case .status(let name) = items[0],
@@ -96,14 +89,6 @@ final class ImportTarget {
         }
     }
 
-    /// Returns those of the keys that clients have written, if `histories` cannot tell.
-    func own(among keys: Words) async throws(ProbeError) -> Set<[UInt8]> {
-        guard !hasReceipts else { return [] }
-        // A middle part changes no key, and gets 0 for a key that an import must leave alone.
-        let replies = try await send(keys.map { words("IMPORT.PUT", [$0] + words("set -1 1 3 -")) })
-        return Set(zip(keys, replies).filter { $0.1 == .integer(0) }.map(\.0))
-    }
-
     /// Returns the commands of a step on a key.
     func commands(
         _ step: ImportRules.Step,
@@ -112,13 +97,7 @@ final class ImportTarget {
         _ history: KeyHistory,
         from origin: Origin
     ) -> [Words] {
-        if step == .drop {
-            return [
-                hasReceipts
-                    ? words("IMPORT.DROP", [key] + words(history.state.rawValue))
-                    : words("IMPORT.DEL", [key])
-            ]
-        }
+        if step == .drop { return [words("IMPORT.DROP", [key] + words(history.state.rawValue))] }
         guard step == .copy || step == .note,
             case .present(let type, let items, let deadline) = value,
             let digest = value.digest
@@ -130,9 +109,11 @@ final class ImportTarget {
             return [words("IMPORT.NOTE", [key] + words("\(deadline)", receipt))]
         }
         let parts = Self.parts(of: items, type)
-        let (name, extra) = hasReceipts ? ("IMPORT.COPY", receipt) : ("IMPORT.PUT", [])
         return parts.enumerated().map {
-            words(name, [key] + words("\(type) \(deadline) \($0) \(parts.count)", extra + $1))
+            words(
+                "IMPORT.COPY",
+                [key] + words("\(type) \(deadline) \($0) \(parts.count)", receipt + $1)
+            )
         }
     }
 
@@ -167,7 +148,7 @@ final class ImportTarget {
             for part in steps[index] where replies[index] == .integer(1) {
                 replies[index] = try await send([part])[0]
             }
-            guard hasReceipts, replies[index] != .integer(1) else { continue }
+            guard replies[index] != .integer(1) else { continue }
             // Frees the earlier parts, which may have filled the memory.
             _ = try await send([words("IMPORT.DROP", [steps[index][0][1]] + words("own"))])
         }
@@ -185,9 +166,6 @@ final class ImportTarget {
                     + "its changes stay, but keys and logouts may be missing. Free memory "
                     + "or raise the limit"
             )
-        }
-        guard !error.isUnknownCommand else {
-            return ProbeError("\(reader.refusal(error)); upgrade the cluster first")
         }
         guard error.code != "NOPERM" else {
             return ProbeError("\(reader.refusal(error)); use the role operator")

@@ -182,21 +182,17 @@ package struct Rebalance {
 
     /// Returns why nodes that answer cannot take their next groups.
     func obstacles(_ view: MembershipView) -> [String] {
-        let upgrades = nodes.filter { view.hasLeft($0.id) && !view.roles(of: $0.id).isEmpty }.map {
-            "\($0.name) has left only group 0, which nodes of 0.2.0 cannot repair"
-        }
-        return upgrades
-            + voters.sorted().compactMap { id in
-                let awaited = view.groups.compactMap(\.self).filter {
-                    plans[$0.group].voters.contains(id) && $0[id]?.role != .voter
-                }
-                guard !awaited.isEmpty, let report = view.resources[id] else { return nil }
-                guard awaited.contains(where: { fits($0, on: id, view) }) else {
-                    return "\(report.name): its 'limits.max-memory' leaves no room for "
-                        + awaited.map(\.group).asGroups
-                }
-                return report.condition == "up" ? nil : "\(report.name): \(report.condition)"
+        voters.sorted().compactMap { id in
+            let awaited = view.groups.compactMap(\.self).filter {
+                plans[$0.group].voters.contains(id) && $0[id]?.role != .voter
             }
+            guard !awaited.isEmpty, let report = view.resources[id] else { return nil }
+            guard awaited.contains(where: { fits($0, on: id, view) }) else {
+                return "\(report.name): its 'limits.max-memory' leaves no room for "
+                    + awaited.map(\.group).asGroups
+            }
+            return report.condition == "up" ? nil : "\(report.name): \(report.condition)"
+        }
     }
 
     /// A node may have to wait until another of its groups has moved away.

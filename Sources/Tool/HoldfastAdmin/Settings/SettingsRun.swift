@@ -31,7 +31,7 @@ package struct SettingsRun {
         -> SettingsPlan
     {
         let stored = try await StoredSettings(of: cluster)
-        let level = before.nodes.compactMap { $0.levels?.active }.max() ?? .max
+        let level = before.nodes.filter { $0.problem == nil }.map(\.levels.active).max() ?? .max
         // Refuses a wrong file before the slow comparison.
         _ = try SettingsPlan(file, stored, level: level, caller: caller)
         let passwords = try await comparePasswords(with: stored.settings.users, report)

@@ -51,12 +51,10 @@ extension StoredSettings {
         let unexpected = AdminFailure.unavailable(
             "a node sent an unexpected reply: is it holdfastd?"
         )
-        guard let usage = AppListing(try await cluster.administer(["APPS", "LIST"], since: 4)),
+        guard let usage = AppListing(try await cluster.administer(["APPS", "LIST"])),
             case .array(let policies) = try await cluster.administer(["POLICY", "LIST"]),
             case .array(let rules) = try await cluster.administer(
-                ["SESSION-KEYS", "LIST"],
-                since: 4
-            )
+                ["SESSION-KEYS", "LIST"])
         else { throw unexpected }
         self.init(usage: usage)
         settings.apps = usage.apps.map(AppSetting.init)

@@ -80,11 +80,7 @@ struct ReportCommand: AsyncParsableCommand {
         } catch {
             return ["problem": .text("\(error)")]
         }
-        if let error = reply.asError {
-            return [
-                "problem": .text(error.isUnknownSubcommand ? "runs an older release" : error.text)
-            ]
-        }
+        if let error = reply.asError { return ["problem": .text(error.text)] }
         let fields = ReplyFields(reply)
         let samples = (fields.text("metrics") ?? "").utf8.split(separator: UInt8(ascii: "\n"))
             .filter { $0.first != UInt8(ascii: "#") }
@@ -98,7 +94,7 @@ struct ReportCommand: AsyncParsableCommand {
         ]
     }
 
-    /// A keys command may also have failed for this process, or for a node of an earlier release.
+    /// A keys command may also have failed for this process.
     private static func withoutOutput(_ json: JSON) -> JSON {
         switch json {
         case .text(let text): .text(KeySourceError.withoutOutput(text))

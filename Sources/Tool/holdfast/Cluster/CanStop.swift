@@ -113,7 +113,8 @@ struct CanStop: AsyncParsableCommand {
         return Finding(
             name: name,
             rank: configured.firstIndex(where: ids.contains) ?? 0,
-            obstacles: StopCheck.obstacles(to: ids, view, unfit: Set(unfit.map { NodeID($0.id) })),
+            obstacles: status.outdatedNodes
+                + StopCheck.obstacles(to: ids, view, unfit: Set(unfit.map { NodeID($0.id) })),
             warnings: sick.map { "requests may then wait for \($0.name): \($0.condition)" },
             silence: status.silence,
             isOut: !status.hasAnyLeader || !ids.contains(where: view.isAnswering)

@@ -31,16 +31,16 @@ struct Doctor: AsyncParsableCommand {
     func run() async throws {
         let notice = startWaitingNotice()
         let cluster = await options.cluster.connect()
-        let findings = await poll(every: .milliseconds(500)) {
+        let checkup = await poll(every: .milliseconds(500)) {
             Checkup(await ClusterFacts(of: cluster, otherKeys: otherKeys), options: connection)
-                .findings
-        } until: { findings in
+        } until: { checkup in
             // The nodes report a new backup, and the keys of a new rule, a moment later.
-            !findings.contains {
+            !checkup.findings.contains {
                 [.backup, .rules].contains($0.check) && !waive.contains($0.check)
             }
         }
         notice.cancel()
+        let (findings, notes) = (checkup.findings, checkup.notes)
         let open = findings.filter { !waive.contains($0.check) }
         if options.json {
             let list = findings.map { finding -> JSON in
@@ -51,7 +51,9 @@ struct Doctor: AsyncParsableCommand {
                     "command": .text(finding.command),
                 ]
             }
-            printOutput(json: ["ready": .flag(open.isEmpty), "findings": .list(list)])
+            printOutput(json: [
+                "ready": .flag(open.isEmpty), "findings": .list(list), "notes": .texts(notes),
+            ])
         } else {
             printOutput(
                 open.flatMap {
@@ -67,6 +69,7 @@ struct Doctor: AsyncParsableCommand {
                         + "values instead; for a local cluster, see 'scripts/cluster --help'."
                 )
             }
+            printOutput(notes.map { "Note: \($0)." })
             let waived = waive.filter(findings.map(\.check).contains).map(\.rawValue)
             if !waived.isEmpty { printOutput("Waived: \(waived.joined(separator: ", ")).") }
             printOutput(

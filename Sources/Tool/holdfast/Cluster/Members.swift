@@ -246,8 +246,7 @@ extension KnownCluster {
         let report = await poll(for: .seconds(30), every: .milliseconds(250)) {
             try? await identify(node)
         } until: { report in
-            // An older release reports neither its levels nor its removal.
-            guard let report, !report.hasLeft, report.levels != nil else { return true }
+            guard let report, !report.hasLeft else { return true }
             if !isAnnounced { reportError("waiting until \(node.name) stops serving") }
             isAnnounced = true
             return false

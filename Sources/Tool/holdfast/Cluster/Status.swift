@@ -8,7 +8,7 @@ import HoldfastAdmin
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Shows nodes, shard groups, leaders, and how far each node is behind.",
-        discussion: "Exit code 0 if every group has a leader, else 1."
+        discussion: "Exit code 0 if every group has a leader and no node is too old, else 1."
     )
 
     @OptionGroup var cluster: ClusterOptions
@@ -33,7 +33,7 @@ struct Status: AsyncParsableCommand {
             )
         }
         for text in status.warnings where !json { reportError("warning: \(text)") }
-        if !status.hasAllLeaders { throw CommandFailure.negative }
+        if !status.hasAllLeaders || !status.outdatedNodes.isEmpty { throw CommandFailure.negative }
     }
 }
 
@@ -58,7 +58,7 @@ extension ClusterStatus {
                     + "refuse it: its log says what to do"
             )
         }
-        lines += unfinishedChanges
+        lines += outdatedNodes + unfinishedChanges + notes
         lines += [accessAdvice ?? silence].compactMap(\.self)
         let absent = silence != nil || accessAdvice != nil ? "?" : "none"
         lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]

@@ -55,10 +55,7 @@ struct Top: AsyncParsableCommand {
     }
 
     private func footnotes(_ status: ClusterStatus) -> [String] {
-        let notes =
-            status.nodes.filter { $0.problem == nil && $0.levels == nil }.map {
-                "\($0.name) runs an older release: its requests count for no application or user"
-            } + status.warnings
+        let notes = status.warnings + status.notes
         return notes.isEmpty ? [] : [""] + notes
     }
 

@@ -148,15 +148,7 @@ struct Backup: AsyncParsableCommand {
                 }
             }
         }
-        guard let run = BackupRun(known, progress: { bar.show($0, $1, of: $2) }) else {
-            throw .reason(
-                .usage(
-                    "the nodes run a release that does not report the cluster's id: use "
-                        + "--config instead of --node"
-                )
-            )
-        }
-        return try await run.run(to: path)
+        return try await BackupRun(known) { bar.show($0, $1, of: $2) }.run(to: path)
     }
 
     private func createOutgoing() -> OutgoingBackup {

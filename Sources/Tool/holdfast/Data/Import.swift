@@ -79,11 +79,6 @@ struct ImportCommand: AsyncParsableCommand {
     @Option(help: "Only the keys that match this pattern.")
     var match = "*"
 
-    /// A run that skipped the earlier keys would hide their problems. And after a restart of the
-    /// source, which cannot always be noticed, other keys come before the position.
-    @Option(help: "The same as a repeat, which checks all keys; for scripts of earlier releases.")
-    var resume: UInt64 = 0
-
     @Flag(help: "Changes nothing, and reports the keys that differ.")
     var compare = false
 
@@ -130,15 +125,12 @@ struct ImportCommand: AsyncParsableCommand {
         }
     }
 
-    /// Scripts of earlier releases read a position from this text.
-    private static let resumeAdvice = "run the command again, with or without --resume 0"
-
     func run() async throws {
         var url = url
         if let sourcePasswordFile { url?.use(password: readPassword(sourcePasswordFile)) }
         let known = await cluster.discover()
         let chosen = await cluster.application(application, in: known)
-        let signalHandler = await exitAtSignal(saying: "interrupted; \(Self.resumeAdvice)")
+        let signalHandler = await exitAtSignal(saying: "interrupted; run the command again")
         defer { signalHandler.cancel() }
         var bar = ProgressBar()
         let report: Import.Report
@@ -172,7 +164,7 @@ struct ImportCommand: AsyncParsableCommand {
             report = run.report
         } catch {
             bar.clear()
-            fail(.unavailable(canRepeat ? "\(error); \(Self.resumeAdvice)" : "\(error)"))
+            fail(.unavailable(canRepeat ? "\(error); run the command again" : "\(error)"))
         }
         bar.clear()
         show(report)

@@ -215,15 +215,8 @@ struct UsersPassword: AsyncParsableCommand {
                 { users throws(AdminFailure) in
                     // A new verifier would close the connections, also for the same password.
                     var stored: String?
-                    do throws(AdminFailure) {
-                        if password.newPasswordFile != nil {
-                            stored = try await users.verifier(of: name, for: secret.password)
-                        }
-                    } catch {
-                        guard case .refused(let text) = error, ErrorReply(text).code == "OLDLEVEL"
-                        else {
-                            throw error
-                        }
+                    if password.newPasswordFile != nil {
+                        stored = try await users.verifier(of: name, for: secret.password)
                     }
                     if stored == nil { try await warn(ifReplaced: secret.password, users) }
                     return try await users.change(

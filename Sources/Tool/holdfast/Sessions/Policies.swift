@@ -45,19 +45,7 @@ struct PolicySet: AsyncParsableCommand {
             try setting.check(replacing: before)
             let losses = await setting.losses(replacing: before, in: options.cluster.discover())
             reportWarnings(losses.map { "\(setting.title): \($0)" })
-            do throws(HoldfastError) {
-                try await client.policies.set(policy)
-            } catch {
-                // A node of an earlier release reports only a syntax error.
-                for (option, isSet, level) in [
-                    ("count-own", policy.countsOwnSessions, 4), ("places", policy.tracksPlaces, 4),
-                    ("touch", policy.touchEvery != nil, 5),
-                ]
-                where isSet && error.refusal == .error {
-                    reportError("note: --\(option) needs cluster level \(level)")
-                }
-                throw error
-            }
+            try await client.policies.set(policy)
             options.show(policy.report)
             setting.reportChanges(from: before)
         }

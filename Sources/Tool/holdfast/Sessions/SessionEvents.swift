@@ -110,7 +110,8 @@ struct SessionEventsCommand: AsyncParsableCommand {
             if page.cursor != position { try save(page.cursor, handleCount) }
             position = page.cursor
             if handles, cursor != nil, mark != nil, nextReport <= .now {
-                nextReport = await .now + reportCurrentList(to: client)
+                await reportCurrentList(to: client)
+                nextReport = .now + .seconds(4)
             }
             // The server does not push events, so this polls it.
             if page.events.isEmpty, !once { try await Task.sleep(for: .milliseconds(500)) }
@@ -118,21 +119,10 @@ struct SessionEventsCommand: AsyncParsableCommand {
         }
     }
 
-    /// Returns the time until the next report. A failure must not stop the list; an alert shows it.
-    private func reportCurrentList(to client: HoldfastClient) async -> Duration {
+    /// A failure must not stop the list; an alert shows it.
+    private func reportCurrentList(to client: HoldfastClient) async {
         let words = ["HOLDFAST", "BACKUP", "LISTED"].map { Array($0.utf8) }
-        do {
-            _ = try await client.command(
-                words,
-                slot: nil,
-                effect: .idempotent,
-                deadline: .seconds(1)
-            )
-        } catch {
-            // An earlier release counts the command as an error.
-            if error.code == .refused { return .seconds(300) }
-        }
-        return .seconds(4)
+        _ = try? await client.command(words, slot: nil, effect: .idempotent, deadline: .seconds(1))
     }
 
     /// A list of handles covers all applications: a restore would undo the logouts that it lacks.
@@ -169,7 +159,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         _ page: EventPage,
         _ client: HoldfastClient
     ) async throws -> String {
-        guard let cluster = await options.cluster.id() else { return "" }
+        let cluster = await options.cluster.discover().id.text
         let start: (kind: EndedSessions.Start.Kind, time: CreationTime)? =
             switch position {
             case .now: (.new, .now)
