@@ -29,6 +29,7 @@ struct ReleasedDataTests {
         Commit(name: "e0f48ce", level: .third, nodeCount: 4, settings: placed),
         Commit(name: "4c836fb", level: .fourth, nodeCount: 4, settings: placed),
         Commit(name: "61faa5b", level: .fifth, nodeCount: 4, settings: placed),
+        Commit(name: "df66765", level: .sixth, nodeCount: 4, settings: placed),
     ]
 
     private static let placed = ["replicas: 3", "database-0: together"]
