@@ -205,6 +205,6 @@ struct ImportRulesTests {
 
     @Test("a source's error is not quoted", arguments: ["NOPERM ", "ERR unknown command ", ""])
     func errors(start: String) {
-        #expect(!BatchConnection.explain(ErrorReply(start + "secret")).contains("secret"))
+        #expect(!ImportConnection.explain(ErrorReply(start + "secret")).contains("secret"))
     }
 }

@@ -1,58 +1,60 @@
-// Counts durations in buckets. From 4 microseconds to about four minutes, a bucket's width is at
-// most 25% of its lower bound, so percentiles in that range are accurate to 25%.
+// Counts durations in buckets, whose width grows with the duration.
 
 package struct Histogram: Hashable, Sendable {
-    /// Counts by bucket; empty before the first duration is added.
+    /// Counts by bucket, up to the last one that was used.
     package private(set) var counts: [UInt64] = []
     /// The sum of all durations, in microseconds.
     package private(set) var sum: UInt64 = 0
+    /// Each power of two has 2^`bits` buckets.
+    private var bits = 2
+    /// The last bucket also holds all longer durations.
+    private var lastBucket = 107
 
-    /// Four buckets per power of two, up to about four minutes. The last bucket also holds all
-    /// longer durations.
-    private static let bucketCount = 108
-
+    /// Creates a histogram that is accurate to 25 %, up to about four minutes.
     package init() {}
+
+    /// Accurate to 1 %, up to three days. It cannot be merged with the other kind, or sent in INFO.
+    package static var fine: Histogram {
+        var fine = Histogram()
+        (fine.bits, fine.lastBucket) = (7, 4_095)
+        return fine
+    }
 
     package var count: UInt64 { counts.reduce(0, &+) }
 
     package mutating func add(microseconds: UInt64) {
-        if counts.isEmpty { counts = Array(repeating: 0, count: Self.bucketCount) }
-        counts[Self.bucket(of: microseconds)] += 1
+        // The highest bit selects the power of two, and the next bits select the bucket in it.
+        let shift = max(0, 63 - bits - microseconds.leadingZeroBitCount)
+        add(1, to: min(shift << bits + Int(microseconds >> shift), lastBucket))
         sum &+= microseconds
     }
 
     package mutating func add(_ other: Histogram) {
-        guard !other.counts.isEmpty else { return }
-        if counts.isEmpty { counts = Array(repeating: 0, count: Self.bucketCount) }
-        for (bucket, count) in other.counts.enumerated() { counts[bucket] &+= count }
+        for (bucket, count) in other.counts.enumerated() { add(count, to: bucket) }
         sum &+= other.sum
     }
 
-    /// Returns the bucket of a duration. Durations below 4 have one bucket each. Otherwise the
-    /// highest bit selects the power of two, and the next two bits select the quarter.
-    static func bucket(of microseconds: UInt64) -> Int {
-        guard microseconds >= 4 else { return Int(microseconds) }
-        let exponent = 63 - microseconds.leadingZeroBitCount
-        let quarter = Int(microseconds >> UInt64(exponent - 2) & 3)
-        return min((exponent - 1) * 4 + quarter, bucketCount - 1)
+    private mutating func add(_ count: UInt64, to bucket: Int) {
+        if bucket >= counts.count { counts += repeatElement(0, count: bucket + 1 - counts.count) }
+        counts[bucket] &+= count
     }
 
     /// Returns the exclusive upper bound of a bucket, in microseconds.
-    package static func end(of bucket: Int) -> UInt64 {
-        guard bucket >= 4 else { return UInt64(bucket + 1) }
-        return UInt64(5 + bucket % 4) << UInt64(bucket / 4 - 1)
+    func end(of bucket: Int) -> UInt64 {
+        let shift = max(0, bucket >> bits - 1)
+        return UInt64(bucket - shift << bits + 1) << shift
     }
 
     /// The number of durations below each power of two, in microseconds, up to the first power that
     /// is above all of them.
     package var cumulativeBuckets: [(microseconds: UInt64, count: UInt64)] {
-        var buckets: [(microseconds: UInt64, count: UInt64)] = []
-        var cumulative: UInt64 = 0
+        var (buckets, cumulative) = ([(microseconds: UInt64, count: UInt64)](), UInt64(0))
         let total = count
-        for (bucket, count) in counts.enumerated() where buckets.last?.count ?? 0 < total {
-            cumulative &+= count
-            let end = Self.end(of: bucket)
-            if end.nonzeroBitCount == 1 { buckets.append((end, cumulative)) }
+        for bucket in 0...lastBucket where buckets.last?.count ?? 0 < total {
+            if bucket < counts.count { cumulative &+= counts[bucket] }
+            if end(of: bucket).nonzeroBitCount == 1 {
+                buckets.append((end(of: bucket), cumulative))
+            }
         }
         return buckets
     }
@@ -65,7 +67,7 @@ package struct Histogram: Hashable, Sendable {
         var cumulative: UInt64 = 0
         for (bucket, count) in counts.enumerated() where count > 0 {
             cumulative &+= count
-            if cumulative >= rank { return Self.end(of: bucket) }
+            if cumulative >= rank { return end(of: bucket) }
         }
         return 0
     }
@@ -73,7 +75,7 @@ package struct Histogram: Hashable, Sendable {
     /// Returns what was added since `earlier`. If a count or the sum has decreased, the node has
     /// restarted: then returns everything.
     package func since(_ earlier: Histogram) -> Histogram {
-        guard !earlier.counts.isEmpty, !counts.isEmpty,
+        guard counts.count >= earlier.counts.count,
             zip(counts, earlier.counts).allSatisfy({ $0 >= $1 }), sum >= earlier.sum
         else { return self }
         var difference = self
@@ -99,9 +101,8 @@ extension Histogram: InfoValue {
             guard let value = UInt64(value) else { continue }
             if name == "sum" {
                 sum = value
-            } else if let bucket = Int(name), 0..<Self.bucketCount ~= bucket {
-                if counts.isEmpty { counts = Array(repeating: 0, count: Self.bucketCount) }
-                counts[bucket] = value
+            } else if let bucket = Int(name), 0...lastBucket ~= bucket {
+                add(value, to: bucket)
             }
         }
     }

@@ -6,7 +6,7 @@ import HoldfastWire
 package import Transport
 
 package struct InfoReply {
-    private var lines: [(name: Substring, value: Substring)] = []
+    private(set) var lines: [(name: Substring, value: Substring)] = []
 
     package init(_ text: String) {
         // Values include the names of nodes, which may have any character but a space or a control.
@@ -18,18 +18,17 @@ package struct InfoReply {
         }
     }
 
+    /// Asks for one section, or for the default ones.
     package static func fetch(
         _ node: NodeConfiguration,
+        section: String? = nil,
         using encryption: Encryption,
         timeout: Duration = .seconds(1)
     ) async throws(ProbeError) -> InfoReply {
-        let reply = try await NodeProbe.send(node, ["INFO"], using: encryption, timeout: timeout)
-        switch reply {
-        case .bulk(let text): return InfoReply(String(decoding: text, as: UTF8.self))
-        case .error(let text): throw ProbeError(ErrorReply(text))
-        default:
-            throw ProbeError("sent an unexpected reply to INFO: is it holdfastd?")
-        }
+        let arguments = ["INFO", section].compactMap(\.self)
+        let reply = try await NodeProbe.send(node, arguments, using: encryption, timeout: timeout)
+        guard case .bulk(let text) = try reply.unlessError() else { throw .unexpectedReply }
+        return InfoReply(String(decoding: text, as: UTF8.self))
     }
 
     /// Returns the value of a line; `nil` if there is none or it is empty.

@@ -89,10 +89,7 @@ package struct MembershipView: Sendable {
     ) async throws(ProbeError) -> [GroupMembers] {
         let arguments = ["HOLDFAST", "MEMBERS", "LIST"]
         let reply = try await NodeProbe.send(node, arguments, using: encryption)
-        if case .error(let text) = reply { throw ProbeError(ErrorReply(text)) }
-        guard let list = GroupMembers.all(reply) else {
-            throw ProbeError("sent an unexpected reply: is it holdfastd?")
-        }
+        guard let list = GroupMembers.all(try reply.unlessError()) else { throw .unexpectedReply }
         return list
     }
 

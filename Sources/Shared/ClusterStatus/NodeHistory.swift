@@ -3,8 +3,6 @@
 // the history by `INFO history`.
 
 package import ClusterConfig
-import HoldfastWire
-package import Transport
 
 package struct NodeHistory: Sendable {
     /// The time between two samples.
@@ -42,18 +40,5 @@ package struct NodeHistory: Sendable {
 
     package init(_ info: InfoReply) {
         samples = (0..<Self.samplesMax).compactMap { info["sample\($0)"] }
-    }
-
-    /// Asks a node for its history. The result is empty if the node does not answer, which its
-    /// report shows.
-    package static func fetch(
-        _ node: NodeConfiguration,
-        using encryption: Encryption,
-        timeout: Duration
-    ) async -> NodeHistory {
-        let arguments = ["INFO", "history"]
-        let reply = try? await NodeProbe.send(node, arguments, using: encryption, timeout: timeout)
-        guard case .bulk(let text)? = reply else { return NodeHistory() }
-        return NodeHistory(InfoReply(String(decoding: text, as: UTF8.self)))
     }
 }

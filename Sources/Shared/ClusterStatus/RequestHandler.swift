@@ -1,86 +1,76 @@
-// Sends one command on a connection to a node, and completes a promise with its reply.
+// Writes requests to a channel, and passes each reply, or the end of the channel, to their sender.
 
-import HoldfastWire
-import NIOCore
-import Transport
+import HoldfastTLS
+package import HoldfastWire
+package import NIOCore
 
-/// A command and the promise of its reply.
-struct Request: Sendable {
-    let arguments: [String]
-    let reply: EventLoopPromise<RESPValue>
+package final class RequestHandler: ChannelInboundHandler {
+    package typealias InboundIn = ByteBuffer
+    package typealias Receiver = (Result<RESPValue, ProbeError>) -> Void
 
-    init(_ arguments: [String], _ reply: EventLoopPromise<RESPValue>) {
-        self.arguments = arguments
-        self.reply = reply
-    }
-}
-
-/// Sends one command at a time, and logs in if the node requires it.
-final class RequestHandler: ChannelDuplexHandler {
-    typealias InboundIn = ByteBuffer
-    typealias OutboundIn = Request
-    typealias OutboundOut = ByteBuffer
-
-    private let encryption: Encryption
-    private var request: Request?
     private var parser = ReplyParser()
-    private var step = Login.Step.sent
-    /// Whether the reply to the HELLO that marks a node's probe is still to come.
-    private var awaitsHello: Bool
+    private var context: ChannelHandlerContext?
+    private var receiver: Receiver?
+    /// Why the connection ended. That may be before the first request.
+    private var failure: ProbeError?
 
-    /// Creates a handler. If `isProbeOfNode`, the connection must carry only one command.
-    init(_ encryption: Encryption, isProbeOfNode: Bool = false) {
-        self.encryption = encryption
-        awaitsHello = isProbeOfNode
+    package init() {}
+
+    /// Sends encoded requests. `receiver` gets all replies until the next call, and then at most one
+    /// failure.
+    package func send(_ requests: ByteBuffer, to receiver: @escaping Receiver) {
+        if let failure { return receiver(.failure(failure)) }
+        self.receiver = receiver
+        context?.writeAndFlush(NIOAny(requests), promise: nil)
     }
 
-    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        let request = unwrapOutboundIn(data)
-        self.request = request
-        // Reset the login state for each request, in case the node requires a new login.
-        step = .sent
-        if awaitsHello {
-            // Sent with the command, to save a round trip. The mark counts even if HELLO fails.
-            let hello = encode(["HELLO", "2", "SETNAME", NodeNames.probe], context)
-            context.write(wrapOutboundOut(hello), promise: nil)
+    func send(_ batch: [[[UInt8]]], _ promise: EventLoopPromise<[RESPValue]>) {
+        var (requests, replies) = (ByteBuffer(), [RESPValue]())
+        for command in batch { RequestEncoder.encode(command, into: &requests) }
+        send(requests) { result in
+            switch result {
+            case .failure(let error): promise.fail(error)
+            case .success(let reply):
+                guard replies.count < batch.count else { return }
+                replies.append(reply)
+                if replies.count == batch.count || reply == RESPConnection.oversized {
+                    promise.succeed(replies)
+                }
+            }
         }
-        context.write(wrapOutboundOut(encode(request.arguments, context)), promise: promise)
     }
 
-    private func encode(_ arguments: [String], _ context: ChannelHandlerContext) -> ByteBuffer {
-        var buffer = context.channel.allocator.buffer(capacity: 128)
-        RequestEncoder.encode(arguments.map { Array($0.utf8) }, into: &buffer)
-        return buffer
+    package func close() { end(ProbeError("the connection closed before the reply")) }
+
+    package func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        if !context.channel.isActive { close() }
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
         parser.feed(&bytes)
-        do throws(ReplyError) {
-            if awaitsHello {
-                guard try parser.next() != nil else { return }
-                awaitsHello = false
-            }
-            guard let value = try parser.next(), let request else { return }
-            guard let next = encryption.login.next(after: value, to: request.arguments, &step)
-            else {
-                self.request = nil
-                return request.reply.succeed(value)
-            }
-            context.writeAndFlush(wrapOutboundOut(encode(next, context)), promise: nil)
+        do {
+            while let reply = try parser.next() { receiver?(.success(reply)) }
         } catch {
-            let problem =
-                error == .tooLarge
-                ? "sent a reply that is too large"
-                : "sent a reply that is not valid RESP: is it the cluster port of holdfastd?"
-            request?.reply.fail(ProbeError(problem))
-            context.close(promise: nil)
+            if error == .tooLarge { receiver?(.success(RESPConnection.oversized)) }
+            end(ProbeError("sent a reply that is not valid RESP: is it the right port?"))
         }
     }
 
-    func channelInactive(context: ChannelHandlerContext) {
-        // This has no effect if the promise is already completed.
-        request?.reply.fail(ProbeError.closed)
-        context.fireChannelInactive()
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        guard let problem = TLSProblem(error, in: context.pipeline.syncOperations) else {
+            return close()
+        }
+        end(ProbeError(problem.description, cause: problem.isAboutCertificate ? .distrust : nil))
+    }
+
+    package func channelInactive(context: ChannelHandlerContext) { close() }
+
+    private func end(_ error: ProbeError) {
+        guard failure == nil else { return }
+        failure = error
+        context.take()?.close(promise: nil)
+        receiver.take()?(.failure(error))
     }
 }

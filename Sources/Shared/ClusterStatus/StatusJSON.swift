@@ -59,7 +59,7 @@ extension Histogram {
     /// `buckets` contains pairs of a bucket's upper limit, in microseconds, and its count.
     fileprivate var json: JSON {
         let buckets: [JSON] = counts.enumerated().filter { $0.element > 0 }
-            .map { [.number(Self.end(of: $0.offset)), .number($0.element)] }
+            .map { [.number(end(of: $0.offset)), .number($0.element)] }
         return ["sumMicroseconds": .number(sum), "buckets": .list(buckets)]
     }
 }

@@ -1,7 +1,6 @@
 // What one user has asked of a node, as `INFO users` reports it for `holdfast top`.
 
 package import ClusterConfig
-import HoldfastWire
 package import Transport
 
 package struct UserLoad: Sendable {
@@ -68,13 +67,8 @@ package struct UserLoad: Sendable {
     package static func fetch(_ node: NodeConfiguration, using encryption: Encryption) async
         -> [UserLoad]?
     {
-        guard
-            case .bulk(let text)? = try? await NodeProbe.send(
-                node,
-                ["INFO", "users"],
-                using: encryption
-            )
-        else { return nil }
-        return text.split(whereSeparator: "\r\n".utf8.contains).compactMap(UserLoad.init(line:))
+        try? await InfoReply.fetch(node, section: "users", using: encryption).lines.compactMap {
+            UserLoad(line: ArraySlice($0.value.utf8))
+        }
     }
 }

@@ -43,21 +43,19 @@ package enum ProxyStart {
     ) async throws(ProbeError) -> Pulse {
         var problems: [ProbeError] = []
         for node in nodes {
-            let connection = ProbeConnection(
+            let connection = RESPConnection(
                 to: node,
                 using: access.encryption,
                 timeout: .seconds(2)
             )
             defer { connection.close() }
             do throws(ProbeError) {
-                if let (name, password) = access.login,
-                    let error = try await connection.send(["AUTH", name, password]).asError
-                {
-                    throw ProbeError(error)
+                if let (name, password) = access.login {
+                    try await connection.ask("AUTH", name, password)
                 }
-                let reply = try await connection.send(["HOLDFAST", "PULSE"])
-                if let pulse = Pulse(reply), isUseful(pulse) { return pulse }
-                throw reply.asError.map(ProbeError.init) ?? ProbeError("is no member yet")
+                let pulse = Pulse(try await connection.ask("HOLDFAST", "PULSE"))
+                guard let pulse, isUseful(pulse) else { throw ProbeError("is no member yet") }
+                return pulse
             } catch {
                 let (address, text) = ("\(node.host):\(node.clusterPort)", "\(error)")
                 let named = text.hasPrefix(address) ? text : "\(address): \(text)"

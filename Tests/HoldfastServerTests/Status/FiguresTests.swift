@@ -44,22 +44,6 @@ struct FiguresTests {
         #expect(bench.node.report().errors == ["WRONGPASS": 1])
     }
 
-    @Test("a node marks its probe, and skips the reply to the mark", arguments: [1, 100])
-    func probe(pieceSize: Int) throws {
-        let channel = EmbeddedChannel(handler: RequestHandler(.none, isProbeOfNode: true))
-        let reply = channel.eventLoop.makePromise(of: RESPValue.self)
-        try channel.writeOutbound(Request(["PING"], reply))
-        let first = try #require(try channel.readOutbound(as: ByteBuffer.self))
-        #expect(String(buffer: first).contains(NodeNames.probe))
-        var replies = ByteBuffer(string: "-NOAUTH HELLO\r\n+PONG\r\n")
-        while replies.readableBytes > 0 {
-            let piece = replies.readSlice(length: min(pieceSize, replies.readableBytes))
-            try channel.writeInbound(try #require(piece))
-        }
-        _ = try channel.finish()
-        #expect(try reply.futureResult.wait() == .status("PONG"))
-    }
-
     @Test("many logins do not displace newer ones of another group")
     func events() {
         var lists = EventLists()

@@ -84,13 +84,35 @@ struct NodeProbeTests {
 
     @Test("a reply in another protocol is reported as such")
     func otherProtocol() throws {
-        let channel = EmbeddedChannel(handler: RequestHandler(Encryption.none))
-        let reply = channel.eventLoop.makePromise(of: RESPValue.self)
-        try channel.writeOutbound(Request(["PING"], reply))
+        let (channel, handler) = (EmbeddedChannel(), RequestHandler())
+        try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+        try channel.pipeline.syncOperations.addHandler(handler)
+        let reply = channel.eventLoop.makePromise(of: [RESPValue].self)
+        handler.send([[Array("PING".utf8)]], reply)
         try channel.writeInbound(ByteBuffer(string: "HTTP/1.1 400 Bad Request\r\n\r\n"))
         _ = try? channel.finish(acceptAlreadyClosed: true)
         let error = #expect(throws: ProbeError.self) { try reply.futureResult.wait() }
         #expect(error?.description.contains("not valid RESP") == true)
+    }
+
+    @Test("a batch gets its replies however they are cut", arguments: [1, 100])
+    func batch(pieceSize: Int) throws {
+        let (channel, handler) = (EmbeddedChannel(), RequestHandler())
+        try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+        try channel.pipeline.syncOperations.addHandler(handler)
+        let (first, second) = (
+            channel.eventLoop.makePromise(of: [RESPValue].self),
+            channel.eventLoop.makePromise(of: [RESPValue].self)
+        )
+        handler.send([[[65]], [[66]]], first)
+        var replies = ByteBuffer(string: "-NOAUTH a\r\n+PONG\r\n+SURPLUS\r\n")
+        while let piece = replies.readSlice(length: max(1, min(pieceSize, replies.readableBytes))) {
+            try channel.writeInbound(piece)
+        }
+        _ = try channel.finish()
+        #expect(try first.futureResult.wait() == [.error("NOAUTH a"), .status("PONG")])
+        handler.send([[[65]]], second)
+        #expect(throws: ProbeError.self) { try second.futureResult.wait() }
     }
 
     @Test("a probe reports why TLS failed")

@@ -51,10 +51,14 @@ extension NodeContext {
 
     private func fetchHistory(of node: NodeConfiguration) async -> NodeHistory {
         guard node.id != id else { return history.withLockedValue { $0 } }
-        return await NodeHistory.fetch(
+        let timeout = HttpPort.Limits.probeTimeout
+        let info = try? await InfoReply.fetch(
             node,
+            section: "history",
             using: encryption,
-            timeout: HttpPort.Limits.probeTimeout
+            timeout: timeout
         )
+        // The node's report shows why it does not answer.
+        return info.map(NodeHistory.init) ?? NodeHistory()
     }
 }

@@ -161,7 +161,7 @@ package struct BackupRun {
         to writer: BackupWriter
     ) async throws(CopyError) {
         let position = try await createSnapshot(group, of: node)
-        let connection = ProbeConnection(
+        let connection = RESPConnection(
             to: node,
             using: cluster.encryption,
             timeout: Self.readTimeout
@@ -236,7 +236,7 @@ package struct BackupRun {
         _ group: Int,
         of node: NodeConfiguration
     ) async -> Result<RESPValue, CopyError> {
-        let connection = ProbeConnection(
+        let connection = RESPConnection(
             to: node,
             using: cluster.encryption,
             timeout: Self.snapshotTimeout
@@ -288,7 +288,7 @@ package struct BackupRun {
         _ position: LogPosition,
         at offset: UInt64,
         _ tag: UInt64?,
-        from connection: ProbeConnection
+        from connection: RESPConnection
     ) async throws(CopyError) -> (total: UInt64, tag: UInt64, bytes: [UInt8]) {
         var arguments = [
             "HOLDFAST", "BACKUP", "READ", "\(group)", "\(position.term.rawValue)",
@@ -304,16 +304,13 @@ package struct BackupRun {
         return (total, tag, Array(bytes))
     }
 
-    private static func send(_ arguments: [String], on connection: ProbeConnection)
+    private static func send(_ arguments: [String], on connection: RESPConnection)
         async throws(CopyError) -> RESPValue
     {
-        let reply: RESPValue
         do {
-            reply = try await connection.send(arguments)
+            return try await connection.send(arguments).unlessError()
         } catch {
             throw .retryable("\(error)")
         }
-        if case .error(let text) = reply { throw .retryable(text) }
-        return reply
     }
 }

@@ -88,7 +88,7 @@ extension ClusterFacts {
 }
 
 extension KnownCluster {
-    fileprivate func connect(to node: NodeConfiguration) -> ProbeConnection {
-        ProbeConnection(to: node, using: encryption, timeout: .seconds(5))
+    fileprivate func connect(to node: NodeConfiguration) -> RESPConnection {
+        RESPConnection(to: node, using: encryption, timeout: .seconds(5))
     }
 }

@@ -25,7 +25,7 @@ struct KeySample {
     private let otherKeys: [String]
     private var recognized: [String: Uncovered] = [:]
     /// The other keys, each with the connection that can read it.
-    private var unknown: [[UInt8]: ProbeConnection] = [:]
+    private var unknown: [[UInt8]: RESPConnection] = [:]
 
     /// Both lists have prefixes.
     init(of database: Int64, rules: [String], otherKeys: [String]) {
@@ -33,10 +33,9 @@ struct KeySample {
     }
 
     /// The connection must stay open for `uncovered`.
-    mutating func scan(_ connection: ProbeConnection, as app: String) async throws(ProbeError) {
-        _ = try await (
-            connection.ask("HELLO", "2", "APP", app), connection.ask("SELECT", "\(database)")
-        )
+    mutating func scan(_ connection: RESPConnection, as app: String) async throws(ProbeError) {
+        try await connection.ask("HELLO", "2", "APP", app)
+        try await connection.ask("SELECT", "\(database)")
         var (cursor, count) = ("0", 0)
         repeat {
             guard case .array(let page) = try await connection.ask("SCAN", cursor, "COUNT", "1000"),
@@ -98,14 +97,5 @@ struct KeySample {
             for case .bulk(let value) in fields.pairs.map(\.value) { example.values.append(value) }
         }
         return example
-    }
-}
-
-extension ProbeConnection {
-    /// Throws an error reply too.
-    func ask(_ words: String...) async throws(ProbeError) -> RESPValue {
-        let reply = try await send(words)
-        if let error = reply.asError { throw ProbeError(error) }
-        return reply
     }
 }

@@ -35,7 +35,7 @@ final class ImportTarget {
             let node = cluster.nodes[(first + step) % cluster.nodes.count]
             do {
                 return try await KeyReader { () async throws(ProbeError) in
-                    try await BatchConnection(
+                    try await ImportConnection(
                         to: node,
                         of: cluster,
                         database: database,

@@ -69,8 +69,8 @@ extension StoredKey {
 }
 
 final class KeyReader {
-    private var connection: BatchConnection
-    private let connect: () async throws(ProbeError) -> BatchConnection
+    private var connection: ImportConnection
+    private let connect: () async throws(ProbeError) -> ImportConnection
     private var hasFieldDeadlines = false
 
     /// Keys per page. Their values are in memory together.
@@ -85,7 +85,7 @@ final class KeyReader {
         return Int64(clock.tv_sec) * 1_000 + Int64(clock.tv_nsec) / 1_000_000
     }
 
-    init(_ connect: @escaping () async throws(ProbeError) -> BatchConnection)
+    init(_ connect: @escaping () async throws(ProbeError) -> ImportConnection)
         async throws(ProbeError)
     {
         connection = try await connect()
@@ -94,7 +94,7 @@ final class KeyReader {
 
     convenience init(source url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
         try await self.init { () async throws(ProbeError) in
-            try await BatchConnection(to: url, tls: tls)
+            try await ImportConnection(to: url, tls: tls)
         }
         // A server that has the command refuses its lack of arguments instead.
         hasFieldDeadlines = try await send([words("HPTTL")])[0].asError?.isUnknownCommand != true
@@ -109,7 +109,7 @@ final class KeyReader {
         var replies: [RESPValue] = []
         while replies.count < commands.count {
             replies += try await connection.send(Array(commands[replies.count...]))
-            if replies.last == BatchConnection.oversized { connection = try await connect() }
+            if replies.last == RESPConnection.oversized { connection = try await connect() }
         }
         return replies
     }
@@ -244,7 +244,7 @@ final class KeyReader {
         var (reply, items) = (first, [[UInt8]: [UInt8]]())
         while true {
             if reply == .null { return .absent }
-            if reply == BatchConnection.oversized { return .oversized }
+            if reply == RESPConnection.oversized { return .oversized }
             if reply.asError?.code == "WRONGTYPE" { return .replaced }
             if let error = reply.asError { throw connection.refusal(error) }
             if case .bulk(let value) = reply {

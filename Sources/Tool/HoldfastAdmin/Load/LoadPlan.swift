@@ -1,5 +1,7 @@
 // The settings and results of a load test.
 
+package import ClusterStatus
+
 package enum LoadWorkload: String, CaseIterable, Sendable {
     case keys, sessions
 
@@ -42,6 +44,17 @@ package struct LoadPlan: Sendable {
     package init() {}
 }
 
+/// The latencies of one kind of request, in microseconds.
+package struct Latencies: Sendable {
+    package fileprivate(set) var all = Histogram.fine
+    package fileprivate(set) var longest: UInt64 = 0
+
+    /// Returns the latency at `quantile` / 1000; 0 if there are no requests.
+    package func permille(_ quantile: UInt64) -> UInt64 {
+        min(all.permille(quantile) &- 1, longest)
+    }
+}
+
 package struct LoadResult: Sendable {
     private var latencies = LoadRequestKind.allCases.map { _ in Latencies() }
     /// Replies that treated a live session as ended, or had no new id or token.
@@ -63,11 +76,15 @@ package struct LoadResult: Sendable {
     package subscript(kind: LoadRequestKind) -> Latencies { latencies[kind.rawValue] }
 
     mutating func add(_ kind: LoadRequestKind, microseconds: UInt64) {
-        latencies[kind.rawValue].add(microseconds: microseconds)
+        latencies[kind.rawValue].all.add(microseconds: microseconds)
+        latencies[kind.rawValue].longest = max(self[kind].longest, microseconds)
     }
 
     mutating func add(_ other: LoadResult) {
-        for index in latencies.indices { latencies[index].add(other.latencies[index]) }
+        for (index, more) in other.latencies.enumerated() {
+            latencies[index].all.add(more.all)
+            latencies[index].longest = max(latencies[index].longest, more.longest)
+        }
         wrongReplies += other.wrongReplies
         errors.merge(other.errors, uniquingKeysWith: +)
         redirected += other.redirected

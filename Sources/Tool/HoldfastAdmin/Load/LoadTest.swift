@@ -5,9 +5,7 @@ import ClusterConfig
 package import ClusterStatus
 import HoldfastWire
 import NIOCore
-import NIOPosix
 import Synchronization
-import Transport
 
 /// A node, and the keys that it serves.
 final class LoadTarget: Sendable {
@@ -23,8 +21,8 @@ final class LoadTarget: Sendable {
 }
 
 package struct LoadTest: Sendable {
-    /// Timeout for opening a connection.
-    private static let connectTimeout = TimeAmount.seconds(60)
+    /// Timeout for opening a connection, and for its first reply.
+    private static let connectTimeout = Duration.seconds(60)
     /// Maximum connection attempts per client. A busy node aborts a handshake that takes too long.
     private static let attempts = 5
 
@@ -88,86 +86,75 @@ package struct LoadTest: Sendable {
     package func run() async throws(ProbeError) -> LoadResult {
         let leaderTracking = Task { await followLeaders() }
         defer { leaderTracking.cancel() }
-        let loops = MultiThreadedEventLoopGroup.singleton
-        let start = loops.next().makePromise(of: NIODeadline.self)
         let connectStart = NIODeadline.now()
-        let allMilestones = (0..<plan.clients).map { number in
-            let loop = loops.next()
-            let milestones = LoadConnection.Milestones(
-                connected: loop.makePromise(),
-                filled: loop.makePromise(),
-                start: start.futureResult,
-                result: loop.makePromise()
-            )
-            connect(number, on: loop, milestones)
-            return milestones
-        }
         do {
-            for milestones in allMilestones { try await milestones.connected.futureResult.get() }
-            let connectTime = NIODeadline.now() - connectStart
-            for milestones in allMilestones { try await milestones.filled.futureResult.get() }
+            let clients = try await withThrowingTaskGroup { tasks in
+                for number in 0..<plan.clients { tasks.addTask { try await prepare(number) } }
+                return try await tasks.reduce(into: []) { $0.append($1) }
+            }
             if plan.workload == .sessions {
                 // No validation would log a use before then.
                 try await Task.sleep(for: SessionWorkload.touchInterval)
             }
-            let loadStart = NIODeadline.now()
-            start.succeed(loadStart)
-            var result = LoadResult()
-            for milestones in allMilestones {
-                result.add(try await milestones.result.futureResult.get())
+            let start = NIODeadline.now()
+            let runs = clients.map { client, _ in
+                client.eventLoop.flatSubmit { client.value.run(from: start) }
             }
-            result.connecting = Duration(connectTime)
+            var result = LoadResult()
+            for run in runs { result.add(try await run.get()) }
+            result.connecting = Duration((clients.map(\.1).max() ?? connectStart) - connectStart)
             // At a fixed rate, clients that are behind schedule keep sending after the planned end.
-            let elapsed = Duration(.now() - loadStart)
+            let elapsed = Duration(.now() - start)
             result.running = plan.rate == nil ? min(elapsed, plan.duration) : elapsed
             return result
         } catch {
-            start.fail(error)
             throw error as? ProbeError ?? ProbeError("\(error)")
         }
     }
 
-    /// Connects client `number`, with up to `attempts` attempts. Clients are assigned round-robin
-    /// to the nodes that serve keys.
-    private func connect(
-        _ number: Int,
-        on loop: any EventLoop,
-        _ milestones: LoadConnection.Milestones,
-        attempts: Int = Self.attempts
+    /// Connects client `number`, and writes its initial values. Returns the client, and the time of
+    /// its first reply. Clients are assigned round-robin to the nodes that serve keys.
+    private func prepare(_ number: Int, attempts: Int = Self.attempts) async throws -> (
+        NIOLoopBound<LoadClient>, NIODeadline
     ) {
         let leading = targets.filter { !$0.keys.isEmpty }
         let targets = leading.isEmpty ? targets : leading
-        let targetIndex = number % targets.count
+        let (index, targetIndex) = number.quotientAndRemainder(dividingBy: targets.count)
         let target = targets[targetIndex]
         // The clients of a node share the work of writing initial values to its keys.
-        let index = number / targets.count
-        let clientsOfNode = (plan.clients - targetIndex + targets.count - 1) / targets.count
+        let sharers = (plan.clients - targetIndex + targets.count - 1) / targets.count
         let keys = target.keys
-        let keysToFill = keys[
-            keys.count * index / clientsOfNode..<keys.count * (index + 1) / clientsOfNode
-        ]
-        let (plan, login) = (plan, cluster.encryption.login)
-        let reconnect: (@Sendable () -> Void)? =
-            attempts > 1
-            ? { @Sendable in connect(number, on: loop, milestones, attempts: attempts - 1) } : nil
-        cluster.encryption
-            .connect(to: target.node, .clients, on: loop, timeout: Self.connectTimeout) {
-                LoadConnection(
-                    plan,
-                    target,
-                    filling: keysToFill,
-                    login,
-                    seed: number,
-                    milestones,
-                    reconnect: reconnect
+        let share = keys[keys.count * index / sharers..<keys.count * (index + 1) / sharers]
+        let connection = RESPConnection(
+            to: target.node,
+            using: cluster.encryption,
+            timeout: Self.connectTimeout,
+            connectTimeoutMax: Self.connectTimeout
+        )
+        do {
+            // Another node may lead the key's group, or none at the moment.
+            if let error = try await connection.send(["GET", "bench:0"]).asError,
+                !["MOVED", "UNAVAILABLE"].contains(error.code)
+            {
+                throw ProbeError(error)
+            }
+            let connectedAt = NIODeadline.now()
+            return try await connection.handler.flatMap { [plan] handler in
+                let loop = handler.eventLoop
+                let client = NIOLoopBound(
+                    LoadClient(plan, target, seed: number, handler),
+                    eventLoop: loop
                 )
+                let filled = loop.makePromise(of: Void.self)
+                client.value.fill(share, filled)
+                return filled.futureResult.map { (client, connectedAt) }
+            }.get()
+        } catch {
+            connection.close()
+            guard attempts > 1, !Task.isCancelled, (error as? ProbeError)?.cause == nil else {
+                throw ProbeError("\(target.node.name): \(error)")
             }
-            .whenFailure { error in
-                if let reconnect { return reconnect() }
-                let error = ProbeError("\(target.node.name): \(error)")
-                milestones.connected.fail(error)
-                milestones.filled.fail(error)
-                milestones.result.fail(error)
-            }
+            return try await prepare(number, attempts: attempts - 1)
+        }
     }
 }

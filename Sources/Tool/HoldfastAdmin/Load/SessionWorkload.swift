@@ -66,16 +66,12 @@ struct SessionWorkload {
 
     // MARK: Requests
 
-    private static let create = arguments("SESSION CREATE")
-    private static let validate = arguments("SESSION VALIDATE")
-    private static let refresh = arguments("SESSION REFRESH")
-    private static let revoke = arguments("SESSION REVOKE")
-    private static let withFields = arguments("GETALL")
-    private static let withToken = arguments("REFRESH")
-
-    private static func arguments(_ text: String) -> [[UInt8]] {
-        text.split(separator: " ").map { Array($0.utf8) }
-    }
+    private static let create = words("SESSION CREATE")
+    private static let validate = words("SESSION VALIDATE")
+    private static let refresh = words("SESSION REFRESH")
+    private static let revoke = words("SESSION REVOKE")
+    private static let withFields = words("GETALL")
+    private static let withToken = words("REFRESH")
 
     /// Returns the login that creates the initial session `number`.
     mutating func initialLogin(_ number: Int, of subject: [UInt8], now: NIODeadline) -> [[UInt8]] {

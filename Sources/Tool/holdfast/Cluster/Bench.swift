@@ -124,20 +124,12 @@ struct Bench: AsyncParsableCommand {
     }
 
     private func lines(_ result: LoadResult) -> [String] {
-        let headers = ["", "requests/s", "median", "99 %", "99.9 %", "longest"]
-        var lines = [headers.map { $0.padded(12) }.joined() + "(milliseconds)"]
-        for kind in workload.kinds where result[kind].count > 0 {
-            let latencies = result[kind]
-            let rate = Double(latencies.count) / (result.running / .seconds(1))
-            let cells =
-                ["\(kind)", "\(Int(rate.rounded()))"]
-                + [
-                    latencies.permille(500), latencies.permille(990), latencies.permille(999),
-                    latencies.longest,
-                ]
-                .map(milliseconds)
-            lines.append(cells.map { $0.padded(12) }.joined())
+        let headers = ["", "requests/s", "median", "99 %", "99.9 %", "longest", "(milliseconds)"]
+        let rows = workload.kinds.filter { result[$0].all.count > 0 }.map { kind in
+            let times = [500, 990, 999].map(result[kind].permille) + [result[kind].longest]
+            return ["\(kind)", "\(result.rate(of: kind))"] + times.map(milliseconds)
         }
+        var lines = columns([headers] + rows)
         let connecting = UInt64(result.connecting / .microseconds(1))
         lines.append("\(clients) clients were connected after \(milliseconds(connecting)) ms")
         if result.redirected > 0 {
@@ -153,12 +145,10 @@ struct Bench: AsyncParsableCommand {
     }
 
     private func figures(of result: LoadResult) -> JSON {
-        let seconds = result.running / .seconds(1)
         let parts = workload.kinds.map { kind -> (String, JSON) in
             let latencies = result[kind]
-            let rate = Int((Double(latencies.count) / seconds).rounded())
             let figures: JSON = [
-                "perSecond": .number(rate), "count": .number(latencies.count),
+                "perSecond": .number(result.rate(of: kind)), "count": .number(latencies.all.count),
                 "medianMicroseconds": .number(latencies.permille(500)),
                 "p99Microseconds": .number(latencies.permille(990)),
                 "p999Microseconds": .number(latencies.permille(999)),
@@ -180,6 +170,10 @@ struct Bench: AsyncParsableCommand {
 }
 
 extension LoadResult {
+    fileprivate func rate(of kind: LoadRequestKind) -> Int {
+        Int((Double(self[kind].all.count) / (running / .seconds(1))).rounded())
+    }
+
     /// Describes the errors of the test.
     fileprivate var problems: [String] {
         var problems = errors.sorted { $0.key < $1.key }.map {

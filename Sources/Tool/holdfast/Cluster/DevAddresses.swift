@@ -79,7 +79,7 @@ struct DevAddresses {
         let size = nodes.count == 1 ? "one node" : "\(nodes.count) nodes"
         let end = directory.isTemporary ? "and deletes its data" : "and keeps its data"
         return ["Holdfast \(Release.version) is ready, with \(size).", ""]
-            + rows.map { "  " + $0.padded(28) + $1 }
+            + columns(rows.map { ["", $0, $1] })
             + ["", "Try it in another terminal:", ""] + commands.map { "  " + $0 }
             + ["", "Ctrl-C stops the cluster \(end)."]
     }

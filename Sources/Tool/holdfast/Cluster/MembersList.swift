@@ -45,21 +45,17 @@ extension MembershipView {
     }
 
     fileprivate var lines: [String] {
-        var lines = [
-            "id    node        address                 votes   learns  leads   lacks   state"
-        ]
-        for node in nodes {
+        let headers = ["id", "node", "address", "votes", "learns", "leads", "lacks", "state"]
+        let rows = nodes.map { node in
             let roles = roles(of: node.id)
-            let learnerCount = roles.count { $0.isLearner }
-            let leads = groups.count { $0?.leader == node.number }
-            let lacks = knownLag(of: node.id, in: groups)?.description ?? "?"
-            lines.append(
-                "\(node.number)".padded(6) + node.name.padded(12)
-                    + "\(node.host):\(node.clusterPort)".padded(24)
-                    + "\(roles.count - learnerCount)".padded(8) + "\(learnerCount)".padded(8)
-                    + "\(leads)".padded(8) + lacks.padded(8) + state(of: node.id)
-            )
+            return [
+                "\(node.number)", node.name, "\(node.host):\(node.clusterPort)",
+                "\(roles.count { !$0.isLearner })", "\(roles.count(where: \.isLearner))",
+                "\(groups.count { $0?.leader == node.number })",
+                knownLag(of: node.id, in: groups)?.description ?? "?", state(of: node.id),
+            ]
         }
+        var lines = columns([headers] + rows)
         for (number, group) in groups.enumerated() {
             guard let group else {
                 lines.append("group \(number): no leader answers")

@@ -89,15 +89,13 @@ extension Rebalance {
     }
 
     var lines: [String] {
-        var lines = ["node        zone        groups  leads   MiB"]
-        for node in nodes {
+        let rows = nodes.map { node in
             let held = held(by: node.id)
-            lines.append(
-                label(node).padded(12) + (node.zone ?? "-").padded(12) + "\(held.count)".padded(8)
-                    + "\(plans.count { $0.leader == node.id })".padded(8)
-                    + "\(held.reduce(0) { $0 + bytes[$1] } >> 20)"
-            )
+            let mebibytes = held.reduce(0) { $0 + bytes[$1] } >> 20
+            let figures = [held.count, plans.count { $0.leader == node.id }, mebibytes]
+            return [label(node), node.zone ?? "-"] + figures.map(String.init)
         }
+        var lines = columns([["node", "zone", "groups", "leads", "MiB"]] + rows)
         for group in moved {
             let (from, to) = (
                 labels(before[group].voters), labels(plans[group].voters)

@@ -39,18 +39,15 @@ struct Status: AsyncParsableCommand {
 
 extension ClusterStatus {
     fileprivate var lines: [String] {
-        var lines = ["node        address                 leads   behind  state"]
-        for node in nodes {
+        let rows = nodes.map { node in
             let isNamesake = nodes.count { $0.name == node.name } > 1
-            let behind = node.problem == nil && hasAnyLeader ? "\(lag(of: node))" : "?"
-            lines.append(
-                [
-                    node.name.padded(12), node.address.padded(24),
-                    (node.problem == nil ? "\(leaderCount(of: node))" : "?").padded(8),
-                    behind.padded(8), node.condition, isNamesake ? " (id \(node.id))" : "",
-                ].joined()
-            )
+            return [
+                node.name, node.address, node.problem == nil ? "\(leaderCount(of: node))" : "?",
+                node.problem == nil && hasAnyLeader ? "\(lag(of: node))" : "?",
+                node.condition + (isNamesake ? " (id \(node.id))" : ""),
+            ]
         }
+        var lines = columns([["node", "address", "leads", "behind", "state"]] + rows)
         for node in restoredDifferently {
             lines.append(
                 "\(node.name) and most other nodes were restored from different backups, "
@@ -61,18 +58,15 @@ extension ClusterStatus {
         lines += outdatedNodes + unfinishedChanges + notes
         lines += [accessAdvice ?? silence].compactMap(\.self)
         let absent = silence != nil || accessAdvice != nil ? "?" : "none"
-        lines += ["", "group   leader      term    committed" + (isPlaced ? "   voters" : "")]
-        for group in 0..<groupCount {
-            var line = "\(group)".padded(8) + absent
-            if let leader = leader(of: group) {
-                let status = leader.groups[group]
-                line =
-                    "\(group)".padded(8) + leader.name.padded(12) + "\(status.term)".padded(8)
-                    + "\(status.commit)"
+        let groups = (0..<groupCount).map { group in
+            let led = leader(of: group).map {
+                [$0.name, "\($0.groups[group].term)", "\($0.groups[group].commit)"]
             }
             let voters = holders(of: group).voters.map(\.name).joined(separator: " ")
-            lines.append(isPlaced ? line.padded(40) + voters : line)
+            return ["\(group)"]
+                + (isPlaced ? (led ?? [absent, "", ""]) + [voters] : led ?? [absent])
         }
-        return lines
+        let headers = ["group", "leader", "term", "committed"] + (isPlaced ? ["voters"] : [])
+        return lines + [""] + columns([headers] + groups)
     }
 }

@@ -117,30 +117,24 @@ struct Top: AsyncParsableCommand {
     {
         let headers = [
             "node", "reads/s", "writes/s", "read", "write", "sync", "sessions", "clients", "leads",
+            "state",
         ]
-        var lines = [headers.map { $0.padded(10) }.joined() + "state"]
-        for node in status.nodes {
+        let rows = status.nodes.map { node in
             guard let before = previous.nodes.first(where: { $0.id == node.id }),
                 node.problem == nil, before.problem == nil
-            else {
-                lines.append(node.name.padded(90) + node.condition)
-                continue
-            }
+            else { return [node.name] + headers.dropFirst(2).map { _ in "" } + [node.condition] }
             let reads = node.reads.since(before.reads)
             let writes = node.writes.since(before.writes)
-            let cells = [
+            return [
                 node.name, rate(reads.count, seconds), rate(writes.count, seconds),
-                percentile(reads),
-                percentile(writes),
-                percentile(node.syncs.since(before.syncs)),
+                percentile(reads), percentile(writes), percentile(node.syncs.since(before.syncs)),
                 status.sessions(ledBy: node).map { "\($0)" } ?? "-",
-                "\(node.clients.connected)", "\(status.leaderCount(of: node))",
+                "\(node.clients.connected)", "\(status.leaderCount(of: node))", node.condition,
             ]
-            lines.append(cells.map { $0.padded(10) }.joined() + node.condition)
         }
         let total = status.sessions.map { "\($0)" } ?? "unknown until each group's leader answers"
-        lines += ["", ClusterVerdict(status).text, "sessions: \(total)"]
-        return lines + status.notReadyReasons.map { "not ready: \($0)" }
+        return columns([headers] + rows) + ["", ClusterVerdict(status).text, "sessions: \(total)"]
+            + status.notReadyReasons.map { "not ready: \($0)" }
     }
 
     private func rate(_ count: UInt64, _ seconds: Double) -> String {

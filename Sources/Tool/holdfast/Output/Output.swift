@@ -63,13 +63,13 @@ extension String {
     func padded(_ width: Int) -> String {
         self + String(repeating: " ", count: max(1, width - count))
     }
-
 }
 
-/// Returns the lines of a table whose rows have the same length.
+/// Returns the lines of a table. A row may be short; its last cell widens no column.
 func columns(_ rows: [[String]]) -> [String] {
-    let widths = (rows.first ?? []).indices.map { column in
-        rows.reduce(0) { max($0, $1[column].count + 2) }
+    func width(_ column: Int) -> Int {
+        rows.reduce(0) { column + 1 < $1.count ? max($0, $1[column].count + 2) : $0 }
     }
+    let widths = (0..<(rows.map(\.count).max() ?? 0)).map(width)
     return rows.map { zip($0.dropLast(), widths).map { $0.padded($1) }.joined() + ($0.last ?? "") }
 }

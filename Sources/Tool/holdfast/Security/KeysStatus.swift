@@ -77,14 +77,12 @@ extension KeyChange {
         func list(_ keys: [KeyID]) -> String {
             keys.isEmpty ? "-" : keys.map(\.description).joined(separator: ",")
         }
-        func row(_ name: String, _ keys: HeldKeys, _ inUse: String) -> String {
-            name.padded(12) + "\(keys.active)".padded(18) + list(keys.older + keys.newer).padded(18)
-                + inUse
+        func row(_ name: String, _ keys: HeldKeys, _ inUse: String) -> [String] {
+            [name, "\(keys.active)", list(keys.older + keys.newer), inUse]
         }
-        var lines = ["".padded(12) + "active".padded(18) + "other keys".padded(18) + "data needs"]
-        lines.append(row("the file", file, "-"))
-        lines += nodes.map { row($0.name, $0.keys, $0.inUse.map(list) ?? "unknown") }
-        lines += unknown.map { $0.name.padded(12) + $0.problem.description }
+        var rows = [["", "active", "other keys", "data needs"], row("the file", file, "-")]
+        rows += nodes.map { row($0.name, $0.keys, $0.inUse.map(list) ?? "unknown") }
+        var lines = columns(rows + unknown.map { [$0.name, $0.problem.description] })
         lines += ["", advice.state]
         for (number, action) in zip(1..., advice.actions) {
             lines += ["\(number). \(action.text)"] + action.commands.map { "     " + $0 }

@@ -382,12 +382,13 @@ struct UsersList: AsyncParsableCommand {
             printOutput("no users: clients need not log in")
             printOutput("a cluster with 'transport' may then serve only those on its own machines")
         }
-        for user in users {
+        let rows = users.map { user in
             let state = user.isEnabled ? "" : "   disabled"
             let passwords = user.passwordCount > 1 ? "   two passwords" : ""
             let application = user.application.map { " of \($0)" } ?? ""
-            printOutput(user.name.padded(24) + user.role + application + state + passwords)
+            return [user.name, user.role + application + state + passwords]
         }
+        printOutput(columns(rows))
     }
 }
 
