@@ -4,6 +4,7 @@ import ArgumentParser
 import ClusterConfig
 import ClusterStatus
 import HoldfastWire
+import NodeBasics
 import Testing
 
 @testable import HoldfastAdmin
@@ -59,7 +60,9 @@ struct CheckupTests {
             nodes: configuration.nodes
         )
         for node in configuration.nodes where !down.contains(node.number) {
-            facts.configurations[node.name] = configuration.shownSettings(for: node.name)
+            facts.configurations[node.name] = NodeSettings(
+                texts: configuration.shownSettings(for: node.name)
+            )
         }
         facts.stored = StoredSettings(usage: try #require(AppListing.empty))
         facts.stored?.settings.users = [UserSetting(name: "web", role: "app")]
@@ -67,7 +70,7 @@ struct CheckupTests {
     }
 
     private func findings(_ facts: ClusterFacts) -> [Finding] {
-        Checkup(facts, options: " -o").findings
+        Checkup(facts).findings
     }
 
     private func checks(_ facts: ClusterFacts) -> String {
@@ -122,7 +125,7 @@ struct CheckupTests {
             """
         let judged =
             (checked + " " + harmless).split(separator: " ").map(String.init)
-            + RiskySetting.all.map(\.key)
+            + NodeSettings.risks.map(\.key)
         let all = try configuration().shownSettings(for: "n1").keys.filter {
             !$0.hasPrefix("nodes[")
         }
@@ -155,14 +158,17 @@ struct CheckupTests {
         )
         #expect(try checks { $0.stored?.settings.rules = [rule] } == "rules")
         #expect(try checks { $0.stored?.partial = ["policy 'a'"] } == "settings")
-        #expect(try checks { $0.configurations["n2"]?["scripts"] = "off" } == "settings")
-        #expect(try checks { $0.configurations["n2"]?["reactors"] = "8" } == "")
+        #expect(try checks { $0.configurations["n2"]?.texts["scripts"] = "off" } == "settings")
+        #expect(try checks { $0.configurations["n2"]?.texts["reactors"] = "8" } == "")
         #expect(
-            try checks { $0.configurations["n2"]?["transport.peers"] = "both" } == "settings tls"
+            try checks { $0.configurations["n2"]?.texts["transport.peers"] = "both" }
+                == "settings tls"
         )
         #expect(
             try checks {
-                for node in ["n1", "n2"] { $0.configurations["n1"]?["nodes[\(node)].zone"] = "a" }
+                for node in ["n1", "n2"] {
+                    $0.configurations["n1"]?.texts["nodes[\(node)].zone"] = "a"
+                }
             }
                 == "zones"
         )
@@ -172,12 +178,25 @@ struct CheckupTests {
     @Test("each warning of the nodes is one finding, also one that this release does not know")
     func warnings() throws {
         var facts = try facts(info: "sealing_key:off")
-        facts.warnings = [
-            .init(node: "n1", message: "new", details: ["check": "later", "file": "a"]),
-            .init(node: "n2", message: "new"),
-            .init(node: "n1", message: "swap is on", details: ["check": "swap"]),
-            .init(node: "n1", message: "off", details: ["check": "encryption"]),
-        ]
+        func report(_ warnings: [(message: String, details: [String])]) -> ReplyFields {
+            let setup = warnings.map { message, details -> RESPValue in
+                .map([
+                    .init("message", .text(message)),
+                    .init("details", .array(details.map { .text($0) })),
+                ])
+            }
+            return ReplyFields(.map([.init("setup", .array(setup))]))
+        }
+        let settings = facts.configurations
+        facts.add(report([("new", [])]), of: "n2")
+        facts.add(
+            report([
+                ("new", ["check", "later", "file", "a"]), ("swap is on", ["check", "swap"]),
+                ("off", ["check", "encryption"]),
+            ]),
+            of: "n1"
+        )
+        facts.configurations = settings
         #expect(findings(facts).map(\.check) == [.encryption, .setup, .swap])
         #expect(findings(facts)[1].problem == "n1, n2: new (file: a)")
     }
@@ -196,7 +215,7 @@ struct CheckupTests {
             .init(database: 0, prefix: "", count: 10),
         ]
         #expect(
-            findings(facts).map(\.command) == [
+            findings(facts).map { $0.step.command(options: " -o") } == [
                 "holdfast session-keys add --preset rails --database 1 -o",
                 "holdfast session-keys add 'a b:' --database 0 -o",
                 "holdfast doctor --waive sessions -o",
@@ -210,10 +229,10 @@ struct CheckupTests {
             "sealing_key:off unfit:disk config_last_reload_successful:0 "
             + "config_needs_restart:reads"
         let all = findings(try facts(info: info, settings: "reads: lease", down: down))
-        let restarts = all.filter { $0.command.contains("restart") }
+        let restarts = all.filter { $0.step.command(options: "").contains("restart") }
         #expect(restarts.count == 3)
         for finding in restarts {
-            #expect(finding.command.hasSuffix("can-stop NODE -o && systemctl restart holdfast"))
+            #expect(finding.step == .guardedRestart)
             #expect(finding.remedy.contains("first mend") == !down.isEmpty)
         }
     }

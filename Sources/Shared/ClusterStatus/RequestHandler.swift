@@ -16,8 +16,8 @@ package final class RequestHandler: ChannelInboundHandler {
 
     package init() {}
 
-    /// Sends encoded requests. `receiver` gets all replies until the next call, and then at most one
-    /// failure.
+    /// Sends encoded requests. `receiver` gets all replies until the next call, and then at most
+    /// one failure.
     package func send(_ requests: ByteBuffer, to receiver: @escaping Receiver) {
         if let failure { return receiver(.failure(failure)) }
         self.receiver = receiver

@@ -27,8 +27,8 @@ struct SetupCheckTests {
         let (log, options) = (
             RecordedLog(), NodeOptions(config: "c", node: nil, data: data, joins: false)
         )
-        SetupCheck(options, configuration.nodes[0], NodeKeys(.none), .none, nil)
-            .checkSettings(configuration, log.logger)
+        let setup = SetupCheck(options, configuration.nodes[0], NodeKeys(.none), .none, nil)
+        log.logger.warnOfSetup { setup.checkSettings(configuration, &$0) }
         return log.all(with: " ")
     }
 

@@ -6,6 +6,7 @@ import NIOCore
 import NIOEmbedded
 import NIOPosix
 import RaftCore
+import TestKit
 import Testing
 
 @testable import ClusterStatus
@@ -115,6 +116,31 @@ struct NodeProbeTests {
         #expect(throws: ProbeError.self) { try second.futureResult.wait() }
     }
 
+    @Test("a node marks its probe, and skips the reply to the mark")
+    func mark() async throws {
+        let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(AnswerToMark())
+                }
+            }
+            .bind(host: "127.0.0.1", port: 0).get()
+        defer { server.close(promise: nil) }
+        let node = Self.node(at: try #require(server.localAddress?.port))
+        let reply = try await NodeProbe.send(
+            node,
+            ["PING"],
+            using: try Encryption(
+                of: node,
+                in: TestNode.configuration(),
+                atRest: nil,
+                RecordedLog().logger
+            ),
+            timeout: .seconds(300)
+        )
+        #expect(reply == .status("PONG"))
+    }
+
     @Test("a probe reports why TLS failed")
     func failedTLS() async throws {
         try await withSilentNode { node, _ in
@@ -124,5 +150,17 @@ struct NodeProbeTests {
             }
             #expect(error?.description.contains("/nonexistent/ca.pem") == true)
         }
+    }
+}
+
+/// Answers a marked PING, and closes the connection after any other request.
+private final class AnswerToMark: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard String(buffer: unwrapInboundIn(data)).contains(NodeNames.probe) else {
+            return context.close(promise: nil)
+        }
+        context.writeAndFlush(NIOAny(ByteBuffer(string: "-NOAUTH a\r\n+PONG\r\n")), promise: nil)
     }
 }

@@ -35,7 +35,7 @@ struct CertificateWatch {
             // If they could not be read, try again.
             guard didReload == true else { continue }
             loadedStatuses = statuses
-            context.encryption.warnOfCertificate(context.logger)
+            context.logger.warnOfSetup(context.encryption.checkCertificate)
         }
     }
 }

@@ -68,7 +68,7 @@ package struct HoldfastNode: Service {
             manager.starting("waiting until the host name has an address of this machine")
         }
         let setup = SetupCheck(options, localNode, keys, encryption, ports)
-        setup.run(configuration, logger)
+        logger.warnOfSetup { setup.run(configuration, &$0) }
         let http = HttpServer(
             gateway: configuration.gateway,
             connectionsMax: configuration.limits.httpConnectionsMax,

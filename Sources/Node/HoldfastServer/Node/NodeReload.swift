@@ -15,6 +15,7 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import NodeBasics
 import NodeCore
 import NodeStorage
 import Requests
@@ -56,25 +57,25 @@ final class NodeReload: Sendable {
             status.isSuccessful = isSuccessful
             if isSuccessful { status.succeededAt = NodeContext.unixSeconds }
         }
-        checkSetup(logger)
+        logger.warnOfSetup(checkSetup)
         guard hasNewKeys else { return }
         context.reportKeys()
         context.disk.startCleaning()
         context.snapshots.reseal()
     }
 
-    /// Logs the warnings about the settings in force. Blocks the thread.
-    func checkSetup(_ logger: Logger) {
+    /// Finds the warnings about the settings in force. Blocks the thread.
+    func checkSetup(_ found: inout [SetupWarning]) {
         var running = context.configuration
         (running.gateway, running.limits, running.nodes) = latest.withLockedValue {
             ($0.gateway, $0.limits, $0.nodes)
         }
-        setup.run(running, logger)
+        setup.run(running, &found)
     }
 
     /// Warns of the files that would fail the next start. Blocks the thread.
-    func checkFiles(_ logger: Logger) {
-        setup.checkFiles(of: context.configuration, latest: latest.withLockedValue(\.self), logger)
+    func checkFiles(_ found: inout [SetupWarning]) {
+        setup.checkFiles(of: context.configuration, latest: latest.withLockedValue(\.self), &found)
     }
 
     private func reloadConfiguration() -> Bool {

@@ -1,12 +1,11 @@
 // Warns of a set-up that makes a node unsafe, or hard to reach. It runs at startup, at each reload,
 // and for `holdfast doctor`, which makes a finding of every warning. So such warnings belong here.
-//
-// The metadata `check` is the name by which `doctor --waive` accepts one. The default is `setup`.
 
 import Bytes
 import ClusterConfig
 import LogStore
 import Logging
+import NodeBasics
 import NodeStorage
 import Sealing
 import Transport
@@ -30,19 +29,19 @@ struct SetupCheck: Sendable {
         (isHidden, directory) = (ports?.isHidden == true, options.directory(of: node))
     }
 
-    func run(_ configuration: ClusterConfiguration, _ logger: Logger) {
-        checkSettings(configuration, logger)
-        keys.warnOfSwap(logger)
+    func run(_ configuration: ClusterConfiguration, _ found: inout [SetupWarning]) {
+        checkSettings(configuration, &found)
+        keys.checkSwap(&found)
         let (files, wanted) = (OpenFiles.process, configuration.limits)
         guard case let clients = files.fit(wanted).clientsMax, clients < wanted.clientsMax else {
             return
         }
-        logger.warning(
+        found.warning(
             """
             fewer clients than configured can connect (limits.clients): raise the limit of open \
             files, such as LimitNOFILE= in a systemd unit
             """,
-            metadata: [
+            [
                 "clients": "\(clients)", "configured": "\(wanted.clientsMax)",
                 "open-files": "\(files.limit)",
             ]
@@ -50,11 +49,11 @@ struct SetupCheck: Sendable {
     }
 
     /// The part that `holdfastd --check` can judge, whose process has other limits than the node.
-    func checkSettings(_ configuration: ClusterConfiguration, _ logger: Logger) {
-        checkStorage(configuration.atRest, logger)
-        checkNetwork(configuration, logger)
-        encryption.warnOfCertificate(logger)
-        Self.check(configuration.gateway, logger)
+    func checkSettings(_ configuration: ClusterConfiguration, _ found: inout [SetupWarning]) {
+        checkStorage(configuration.atRest, &found)
+        checkNetwork(configuration, &found)
+        encryption.checkCertificate(&found)
+        Self.check(configuration.gateway, &found)
     }
 
     /// Warns of the files that were read at startup, and would fail the next one.
@@ -62,7 +61,7 @@ struct SetupCheck: Sendable {
     func checkFiles(
         of running: ClusterConfiguration,
         latest: ClusterConfiguration,
-        _ logger: Logger
+        _ found: inout [SetupWarning]
     ) {
         var problems = [keys.problemOfFile()]
         do {
@@ -77,7 +76,7 @@ struct SetupCheck: Sendable {
                     .map { "'\($0)' has changed in \(options.path)" }
                 warnOfEdits(
                     file.differences(from: latest, for: node.name).filter { !fixed.contains($0) },
-                    logger
+                    &found
                 )
             }
         } catch {
@@ -87,104 +86,106 @@ struct SetupCheck: Sendable {
             problems += [files.certificate, files.privateKey].filter { FileStatus($0) == nil }
                 .map { "\($0) is missing" }
         }
-        guard case let found = problems.compactMap(\.self), !found.isEmpty else { return }
-        logger.warning(
+        guard case let reasons = problems.compactMap(\.self), !reasons.isEmpty else { return }
+        found.warning(
             "the node would not start again: put the right file back, before any node restarts",
-            metadata: ["reason": "\(found.joined(separator: "; "))"]
+            ["reason": reasons.joined(separator: "; ")]
         )
     }
 
-    private func warnOfEdits(_ keys: [String], _ logger: Logger) {
+    private func warnOfEdits(_ keys: [String], _ found: inout [SetupWarning]) {
         // Other nodes are added and replaced without a reload.
         let edited = keys.filter { !$0.hasPrefix("nodes[") || $0.hasPrefix("nodes[\(node.name)]") }
         guard !edited.isEmpty else { return }
-        logger.warning(
+        found.warning(
             "the configuration file has changed, but was not read again: send SIGHUP",
-            metadata: ["settings": "\(edited.joined(separator: ","))", "check": "settings"]
+            check: .settings,
+            ["settings": edited.joined(separator: ",")]
         )
     }
 
-    private func checkStorage(_ atRest: AtRest, _ logger: Logger) {
+    private func checkStorage(_ atRest: AtRest, _ found: inout [SetupWarning]) {
         if !DataPath.isAbsolute(options.givenDirectory(of: node)) {
-            logger.warning(
+            found.warning(
                 """
                 the data directory depends on the working directory: set 'data' or --data to the \
                 absolute path of this node's data
                 """,
-                metadata: ["directory": "\(directory)"]
+                ["directory": directory]
             )
         }
         if DirectoryAccess(directory).isInMemory {
-            logger.warning(
+            found.warning(
                 """
                 the data directory is in memory, as on a tmpfs: a reboot empties the node, and a \
                 power cut the cluster. Move it to a disk
                 """,
-                metadata: ["directory": "\(directory)"]
+                ["directory": directory]
             )
         }
         guard atRest.seals else {
-            return logger.warning(
+            return found.warning(
                 "encryption at rest is off: anybody who gets the disk can read its data",
-                metadata: ["check": "encryption"]
+                check: .encryption
             )
         }
         let folder = directory + (directory.utf8.last == UInt8(ascii: "/") ? "" : "/")
         if case .file(let path)? = atRest.source,
             DataPath.resolve(path).utf8.starts(with: folder.utf8)
         {
-            logger.warning(
+            found.warning(
                 """
                 the keys file is in the data directory: a copy of that directory reveals the \
                 sessions. Move the file elsewhere
                 """,
-                metadata: ["file": "\(path)"]
+                ["file": path]
             )
         }
     }
 
-    private func checkNetwork(_ configuration: ClusterConfiguration, _ logger: Logger) {
+    private func checkNetwork(_ configuration: ClusterConfiguration, _ found: inout [SetupWarning])
+    {
         if configuration.transport == nil, !HostName.isLoopback(node.host) {
-            logger.warning(
+            found.warning(
                 """
                 connections are not encrypted. Once no node will go back to an earlier release, \
                 add 'transport: {peers: both, clients: both}' to the configuration of all nodes, \
                 then replace 'both' by 'tls'
                 """,
-                metadata: ["check": "tls"]
+                check: .tls
             )
         }
         if configuration.replicas != nil,
             let (one, other) = configuration.nodes.zonesThatDifferInCase
         {
-            logger.warning(
+            found.warning(
                 "two zones differ only in case, and count as two: correct 'zone', then rebalance",
-                metadata: ["zones": "\(one),\(other)"]
+                ["zones": "\(one),\(other)"]
             )
         }
         if isHidden {
-            logger.warning(
+            found.warning(
                 """
                 the host name has only loopback addresses here, so other machines cannot connect: \
                 set 'listen' to 0.0.0.0, or correct /etc/hosts
                 """,
-                metadata: ["host": "\(node.host)"]
+                ["host": node.host]
             )
         }
         if let other = configuration.nodes.first(where: { HostName.isWildcard($0.host) }) {
-            logger.warning(
+            found.warning(
                 """
                 'host' is not an address of one machine: nodes and clients on other machines \
                 cannot find this node. Set 'host' to the name or address that they use, and \
                 'listen' to the present value
                 """,
-                metadata: ["node": "\(other.name)", "host": "\(other.host)"]
+                ["node": other.name, "host": other.host]
             )
         }
     }
 
-    static func check(_ gateway: Gateway, _ logger: Logger) {
-        func warn(_ text: Logger.Message) { logger.warning(text, metadata: ["check": "gateway"]) }
+    static func check(_ gateway: Gateway, _ found: inout [SetupWarning]) {
+        func warn(_ text: String) { found.warning(text, check: .gateway) }
         if gateway.trustedProxies.contains(where: \.isWide) {
             warn(
                 """
@@ -212,5 +213,23 @@ struct SetupCheck: Sendable {
         if gateway.publicURL?.isEncrypted == false {
             warn("tokens cross the network unencrypted: let gateway.public-url begin with https")
         }
+    }
+}
+
+extension Logger {
+    /// Logs the warnings that `check` finds.
+    func warnOfSetup(_ check: (inout [SetupWarning]) -> Void) {
+        var found: [SetupWarning] = []
+        check(&found)
+        for each in found {
+            warning("\(each.message)", metadata: each.fields.mapValues { "\($0)" })
+        }
+    }
+}
+
+extension SetupWarning {
+    /// The details, and the name by which `doctor --waive` accepts the warning, if it has its own.
+    var fields: [String: String] {
+        check == .setup ? details : details.merging(["check": check.rawValue]) { $1 }
     }
 }

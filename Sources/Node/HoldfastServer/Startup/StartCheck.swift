@@ -90,7 +90,8 @@ package struct StartCheck {
             guard access.isInUse else { throw error }
         }
         let ports = bound == nil ? "the node is running" : "the ports are free"
-        SetupCheck(options, node, keys, encryption, bound).checkSettings(configuration, logger)
+        let setup = SetupCheck(options, node, keys, encryption, bound)
+        logger.warnOfSetup { setup.checkSettings(configuration, &$0) }
         let recovery = NodeRecovery(
             configuration: configuration,
             localNode: node,

@@ -7,6 +7,7 @@ import HoldfastWire
 import HttpPort
 import Logging
 import NIOConcurrencyHelpers
+import NodeBasics
 import Sealing
 
 struct Diagnosis: Sendable {
@@ -15,40 +16,26 @@ struct Diagnosis: Sendable {
     weak let http: HttpServer?
 
     func reply(of node: NodeContext) -> RESPValue {
-        let settings = (reloader?.settings ?? [:]).sorted { $0.key < $1.key }
-        let setup = WarningList()
-        let logger = Logger(label: "setup") { _ in setup }
-        reloader?.checkSetup(logger)
-        reloader?.checkFiles(logger)
+        var found: [SetupWarning] = []
+        reloader?.checkSetup(&found)
+        reloader?.checkFiles(&found)
+        let setup = found.map { warning -> RESPValue in
+            let details = warning.fields.mapValues(KeySourceError.withoutOutput)
+            return .map([
+                .init("message", .text(warning.message)), .init("details", .map(of: details)),
+            ])
+        }
         return .map([
-            .init("setup", .array(setup.warnings.withLockedValue(\.all).map(\.reply))),
-            .init("settings", .map(settings.map { RESPPair(key: .text($0), value: .text($1)) })),
+            .init("setup", .array(setup)), .init("settings", .map(of: reloader?.settings ?? [:])),
             .init("metrics", .text(http.map { Metrics(of: node, $0).text } ?? "")),
             .init("warnings", .array(RecentWarnings.process.withLockedValue(\.all).map(\.reply))),
         ])
     }
 }
 
-/// Keeps warnings instead of logging them, whatever the node's `log-level`.
-private struct WarningList: LogHandler {
-    let warnings = NIOLockedValueBox(RecentWarnings())
-    var logLevel = Logger.Level.warning
-    var metadata: Logger.Metadata = [:]
-
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-        get { metadata[key] }
-        set { metadata[key] = newValue }
-    }
-
-    func log(event: LogEvent) {
-        warnings.withLockedValue {
-            $0.add(
-                "\(event.message)",
-                event.level,
-                event.metadata ?? [:],
-                at: NodeContext.unixSeconds
-            )
-        }
+extension RESPValue {
+    fileprivate static func map(of texts: [String: String]) -> RESPValue {
+        .map(texts.sorted { $0.key < $1.key }.map { RESPPair(key: .text($0), value: .text($1)) })
     }
 }
 
@@ -63,11 +50,10 @@ struct RecentWarnings: Sendable {
         var count = 0
 
         fileprivate var reply: RESPValue {
-            let details = metadata.sorted { $0.key < $1.key }
-            return .map([
+            .map([
                 .init("at", .number(unixSeconds)), .init("level", .text(level.rawValue)),
                 .init("message", .text(message)), .init("count", .number(count)),
-                .init("details", .map(details.map { RESPPair(key: .text($0), value: .text($1)) })),
+                .init("details", .map(of: metadata)),
             ])
         }
     }

@@ -249,29 +249,29 @@ package final class Encryption: Sendable {
     // MARK: Reports
 
     /// Logs why clients may refuse the node's present certificate.
-    package func warnOfCertificate(_ logger: Logger) {
+    package func checkCertificate(_ found: inout [SetupWarning]) {
         guard let transport, let localNode else { return }
         if localNode.host.contains("_") {
-            logger.warning(
+            found.warning(
                 "TLS clients refuse host names with an underscore: give the node another 'host'",
-                metadata: ["host": "\(localNode.host)"]
+                ["host": "\(localNode.host)"]
             )
         }
         guard let files = transport.files, let certificate = try? contexts().operatorCertificate
         else { return }
         if !certificate.matchesHost(localNode.host) {
-            logger.warning(
+            found.warning(
                 """
                 the certificate does not contain the node's 'host': clients that check names \
                 refuse it
                 """,
-                metadata: ["certificate": "\(files.certificate)", "host": "\(localNode.host)"]
+                ["certificate": "\(files.certificate)", "host": "\(localNode.host)"]
             )
         }
         if certificate.expires <= Date() {
-            logger.warning(
+            found.warning(
                 "an intermediate certificate has expired: clients that need it refuse the node",
-                metadata: ["certificate": "\(files.certificate)"]
+                ["certificate": "\(files.certificate)"]
             )
         }
     }

@@ -48,25 +48,27 @@ package final class NodeKeys: Sendable {
     }
 
     /// Warns if the keys or, with encrypted files, the sessions can reach the disk through swap.
-    package func warnOfSwap(_ logger: Logger) {
+    package func checkSwap(_ found: inout [SetupWarning]) {
         if let reason = lockFailure.withLockedValue(\.self) {
-            logger.warning(
+            found.warning(
                 """
                 the keys cannot be locked in memory, and may reach swap: raise the limit of locked \
                 memory (LimitMEMLOCK in a systemd unit, ulimit -l)
                 """,
-                metadata: ["reason": "\(reason)", "check": "swap"]
+                check: .swap,
+                ["reason": "\(reason)"]
             )
         }
         let areas = keys.current == nil ? [] : SwapSpace().exposed()
         guard !areas.isEmpty else { return }
-        logger.warning(
+        found.warning(
             """
             swap is on and not encrypted: sessions can reach the disk unencrypted. Turn it off \
             (swapoff -a), encrypt it, or keep this process out of it (MemorySwapMax=0 in its \
             systemd unit)
             """,
-            metadata: ["swap": "\(areas.joined(separator: ", "))", "check": "swap"]
+            check: .swap,
+            ["swap": "\(areas.joined(separator: ", "))"]
         )
     }
 

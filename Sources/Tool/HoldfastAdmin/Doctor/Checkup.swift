@@ -3,6 +3,7 @@
 
 import ClusterConfig
 import ClusterStatus
+import NodeBasics
 import Sealing
 
 package struct Checkup {
@@ -11,31 +12,26 @@ package struct Checkup {
     private static let listSecondsMax: Int64 = 600
     private static let certificateSecondsMin: Int64 = 21 * 86_400
 
-    private static let reload = "systemctl reload holdfast"
-    /// The beginnings of the settings that machines may well choose differently.
-    private static let localSettings = [
-        "nodes[", "reactors", "log-level", "disk.", "at-rest.keys-", "transport.certificate",
-        "transport.private-key", "transport.names",
-    ]
+    private static let reload = Finding.Step.systemctl("reload holdfast")
 
     package private(set) var findings: [Finding] = []
     private let facts: ClusterFacts
-    private let options: String
     private let verdict: ClusterVerdict
 
     package var notes: [String] { status.notes }
     private var status: ClusterStatus { facts.status }
     private var answering: [NodeReport] { status.nodes.filter { $0.isMember && $0.problem == nil } }
 
-    /// `options` ends each suggested command of this tool.
-    package init(_ facts: ClusterFacts, options: String) {
-        (self.facts, self.options, verdict) = (facts, options, ClusterVerdict(facts.status))
+    package init(_ facts: ClusterFacts) {
+        (self.facts, verdict) = (facts, ClusterVerdict(facts.status))
         guard status.silence == nil else {
             add(
                 .unchecked,
                 "No node answers this tool (\(status.nodes.first?.condition ?? ""))",
                 "If they run, repeat this on a node's machine, or log in",
-                "holdfast doctor --node HOST:7101 --ca ca.pem --user NAME --password-file FILE"
+                .shell(
+                    "holdfast doctor --node HOST:7101 --ca ca.pem --user NAME --password-file FILE"
+                )
             )
             return
         }
@@ -54,7 +50,7 @@ package struct Checkup {
                 .unchecked,
                 "Risks may be missing here, because the tool could not read \(gap)",
                 "Mend that, and repeat",
-                tool("doctor")
+                .tool("doctor")
             )
         }
     }
@@ -64,23 +60,26 @@ package struct Checkup {
             let problem = "\(reason.text). \(verdict.text)"
             switch reason.cause {
             case .node(let id):
-                for node in status.nodes where node.id == id { add(problem, of: node) }
+                // An outdated node has a finding of its own.
+                for node in status.nodes where node.id == id && !node.isOutdated {
+                    add(problem, of: node)
+                }
             case .members:
                 let remedy = "See the members, and repeat their last change"
-                add(.nodes, problem, remedy, tool("members list"))
+                add(.nodes, problem, remedy, .tool("members list"))
             case .clocks:
                 add(
                     .clocks,
                     "\(reason.text). If most clocks are wrong, sessions can end early",
                     "Synchronize the clock of each machine",
-                    "timedatectl set-ntp true"
+                    .shell("timedatectl set-ntp true")
                 )
             case .outdated:
                 add(
                     .upgrade,
                     reason.text,
                     "Follow docs/operations/upgrade.md, and check",
-                    tool("status")
+                    .tool("status")
                 )
             // These have checks of their own.
             case .memory, .upgrade: break
@@ -95,28 +94,28 @@ package struct Checkup {
                 .nodes,
                 "A change of members is not finished, so a node adds no safety yet",
                 "Repeat its 'members' or 'rebalance' command. This shows the state",
-                tool("members list")
+                .tool("members list")
             )
         }
     }
 
     private mutating func add(_ problem: String, of node: NodeReport) {
-        let (remedy, command) =
+        let (remedy, step): (String, Finding.Step) =
             if node.problem != nil {
                 (
                     "Check its machine and network. End it if it hangs, and start it there",
-                    "systemctl start holdfast"
+                    .systemctl("start holdfast")
                 )
             } else if node.isMemoryFull {
                 ("Raise 'limits.max-memory' (docs/operations/full-memory.md), and run", Self.reload)
             } else if [.low, .full].contains(node.disk) {
-                ("Free some space (docs/operations/full-disk.md), and check", tool("status"))
+                ("Free some space (docs/operations/full-disk.md), and check", .tool("status"))
             } else if !node.storageFaults.isEmpty {
-                ("Follow docs/operations/storage-faults.md, and check", tool("status"))
+                ("Follow docs/operations/storage-faults.md, and check", .tool("status"))
             } else {
-                ("Remove the cause (docs/operations/sick.md), and check", tool("status"))
+                ("Remove the cause (docs/operations/sick.md), and check", .tool("status"))
             }
-        add(.nodes, problem, remedy, command)
+        add(.nodes, problem, remedy, step)
     }
 
     private var fewestVoters: Int {
@@ -129,17 +128,18 @@ package struct Checkup {
                 .failures,
                 "Fewer than three nodes have each session, so one failure stops the cluster",
                 "Start more nodes as docs/operations/members.md says, and add each",
-                "holdfast members add --node NAME"
+                .shell("holdfast members add --node NAME")
             )
         }
         let configuration = answering.lazy.compactMap { [facts] in facts.configurations[$0.name] }
             .first
-        let isPlaced = status.isPlaced || configuration?["replicas"] ?? "-" != "-"
+        let isPlaced = status.isPlaced || configuration?.hasReplicas == true
         var (byHost, byZone) = (facts.nodes, facts.nodes)
         for (index, node) in facts.nodes.enumerated() {
             byHost[index].zone = "host \(node.host)"
-            let zone = node.zone ?? configuration?["nodes[\(node.name)].zone"] ?? "-"
-            byZone[index].zone = zone == "-" ? nil : "zone \(zone)"
+            byZone[index].zone = (node.zone ?? configuration?.zone(of: node.name)).map {
+                "zone \($0)"
+            }
         }
         for place in [byHost, byZone].flatMap({ status.groupsThatDependOnAZone($0).keys }).sorted()
         {
@@ -150,19 +150,13 @@ package struct Checkup {
                     ? "Run nodes in three zones, and spread the groups"
                     : "Move nodes to other hosts (docs/operations/members.md). Before you stop "
                         + "one, check that the others can spare it",
-                tool(isPlaced ? "rebalance" : "can-stop NODE")
+                .tool(isPlaced ? "rebalance" : "can-stop NODE")
             )
         }
     }
 
     private mutating func checkSecurity() {
-        let plain = names { node in
-            guard let settings = facts.configurations[node.name] else { return false }
-            // Unset, `clients` allows plain connections only on loopback.
-            return settings["transport.peers"] != "tls"
-                || !["tls", "-"].contains(settings["transport.clients"])
-        }
-        if let plain {
+        if let plain = names({ [facts] in facts.configurations[$0.name]?.requiresTLS == false }) {
             add(
                 .tls,
                 "\(plain): connections need no TLS, so others on the network can read session ids",
@@ -182,7 +176,7 @@ package struct Checkup {
                 .users,
                 "There are no users, so each client that a node admits may do everything",
                 "Add one for each application. From then on, all clients must log in",
-                tool("users add web --role app")
+                .tool("users add web --role app")
             )
         }
         if let ending = names({ $0.certificateSeconds ?? .max < Self.certificateSecondsMin }) {
@@ -217,7 +211,7 @@ package struct Checkup {
                 .memory,
                 "The \(warning)",
                 "Raise its limit",
-                tool("apps set NAME --max-memory SIZE")
+                .tool("apps set NAME --max-memory SIZE")
             )
         }
         let limit = answering.map(\.memoryBytesMax).filter { $0 > 0 }.min() ?? .max
@@ -229,7 +223,7 @@ package struct Checkup {
                     + "holds \(ByteSize(bytes: limit)): it can fill up first, and then all logins "
                     + "fail",
                 "Raise 'limits.max-memory', or lower their limits",
-                tool("apps set NAME --max-memory SIZE")
+                .tool("apps set NAME --max-memory SIZE")
             )
         }
     }
@@ -245,7 +239,7 @@ package struct Checkup {
                 "No backup is newer than three hours: if the disks are lost, so are sessions, "
                     + "users and rules",
                 remedy,
-                "systemctl enable --now holdfast-backup.timer && systemctl start holdfast-backup"
+                .systemctl("enable --now holdfast-backup.timer && systemctl start holdfast-backup")
             )
         }
         if ages[1] > Self.listSecondsMax {
@@ -254,7 +248,7 @@ package struct Checkup {
                 "No current list of logouts is kept beside the backups. After a restore, you must "
                     + "log everybody out, or ended sessions work again",
                 remedy,
-                "systemctl enable --now holdfast-logouts.service"
+                .systemctl("enable --now holdfast-logouts.service")
             )
         }
     }
@@ -270,7 +264,7 @@ package struct Checkup {
                     "\(start) \(keys.count) keys without a prefix, which no rule can cover: if "
                         + "they are sessions, \(risk)",
                     "Give them a prefix and a rule (docs/guides/session-keys.md), or accept that",
-                    tool("doctor --waive sessions")
+                    .tool("doctor --waive sessions")
                 )
                 continue
             }
@@ -290,7 +284,7 @@ package struct Checkup {
                 .sessions,
                 "\(start) \(problem)",
                 remedy + "If only sessions have that prefix, add the rule",
-                tool("session-keys add \(choice) --database \(keys.database)")
+                .tool("session-keys add \(choice) --database \(keys.database)")
             )
         }
     }
@@ -304,7 +298,7 @@ package struct Checkup {
                 "The \(rule.title) \(warning). Logouts may not be final",
                 "Log in and out once, and see both counted; if not, see "
                     + "docs/guides/session-keys.md",
-                tool("session-keys list")
+                .tool("session-keys list")
             )
         }
         for rule in stored.settings.rules where rule.forgetsSoon {
@@ -313,7 +307,7 @@ package struct Checkup {
                 "The \(rule.title) forgets a logout after \(rule.rememberSeconds) s, so a slow "
                     + "request can undo it",
                 "Let it outlast your slowest request",
-                tool(
+                .tool(
                     "session-keys add \(rule.prefix.shellWord) --database \(rule.database)"
                         + (rule.exceptSuffix.isEmpty
                             ? "" : " --except-suffix \(rule.exceptSuffix.shellWord)")
@@ -325,43 +319,42 @@ package struct Checkup {
                 .settings,
                 "Only some groups have the \(title), so it misses some sessions",
                 "Repeat the command that was interrupted, or",
-                tool("apply FILE")
+                .tool("apply FILE")
             )
         }
     }
 
     private mutating func checkSetup() {
         let judged = Set(findings.map(\.check))
-        let byMessage = Dictionary(grouping: facts.warnings, by: \.message)
+        let all = facts.warnings.sorted { $0.key < $1.key }.flatMap { node, list in
+            list.map { (node, $0) }
+        }
+        let byMessage = Dictionary(grouping: all, by: \.1.message)
         for (message, warnings) in byMessage.sorted(by: { $0.key < $1.key }) {
-            var details = warnings[0].details
-            let check = details.removeValue(forKey: "check").flatMap(Finding.Check.init) ?? .setup
+            let (check, details) = (warnings[0].1.check, warnings[0].1.details)
             // The checks above say the same, with the next step.
             guard !judged.contains(check) else { continue }
             let values = details.map { "\($0): \($1)" }.sorted().joined(separator: ", ")
             add(
                 check,
-                warnings.map(\.node).joined(separator: ", ") + ": \(message)"
+                warnings.map(\.0).joined(separator: ", ") + ": \(message)"
                     + (values.isEmpty ? "" : " (\(values))"),
                 restartAfter: "Mend that, and repeat this check. It may need a reload, or a restart"
             )
         }
-        for setting in RiskySetting.all {
-            let nodes = names { [facts] node in
-                let all = facts.configurations[node.name] ?? [:]
-                return all[setting.key].map { setting.isRisky($0, all) } == true
+        for setting in NodeSettings.risks {
+            let nodes = names { [facts] in
+                facts.configurations[$0.name].map(setting.isPresent) == true
             }
-            if let nodes {
-                add(setting.check, "\(nodes): \(setting.risk)", restartAfter: setting.remedy)
-            }
+            guard let nodes else { continue }
+            add(setting.check, "\(nodes): \(setting.risk)", restartAfter: setting.remedy)
         }
     }
 
     private mutating func checkSettings() {
-        let all = facts.configurations.sorted { $0.key < $1.key }
+        let all = facts.configurations.mapValues(\.shared).sorted { $0.key < $1.key }
         let remedy = "Give all nodes the same file. A reload may not be enough"
-        for key in all.first?.value.keys.sorted() ?? []
-        where !Self.localSettings.contains(where: key.hasPrefix) {
+        for key in all.first?.value.keys.sorted() ?? [] {
             guard Set(all.compactMap { $1[key] }).count > 1 else { continue }
             let values = all.map { "\($0): \($1[key] ?? "-")" }.joined(separator: ", ")
             add(
@@ -403,7 +396,7 @@ package struct Checkup {
                 .upgrade,
                 "The upgrade \(state), so new features and protections are off",
                 "If you will not return to the previous release",
-                tool("upgrade finalize")
+                .tool("upgrade finalize")
             )
         }
         for database in Set(answering.flatMap(\.imports)).sorted() {
@@ -413,7 +406,7 @@ package struct Checkup {
                 "The import into database \(database) is not finished, and takes memory "
                     + "for each write",
                 "After its last repeat",
-                tool(
+                .tool(
                     "import --finish --database \(database)"
                         + (owner.map { " --app \($0.name)" } ?? "")
                 )
@@ -425,44 +418,33 @@ package struct Checkup {
                 .keys,
                 "A change of keys is not finished, so an old key still opens the cluster",
                 "Follow the steps that this prints, with your keys file",
-                "holdfast keys status /etc/holdfast/keys"
+                .shell("holdfast keys status /etc/holdfast/keys")
             )
         }
     }
 
     private mutating func add(
-        _ check: Finding.Check,
+        _ check: DoctorCheck,
         _ problem: String,
         _ remedy: String,
-        _ command: String
+        _ step: Finding.Step
     ) {
-        findings.append(Finding(check: check, problem: problem, remedy: remedy, command: command))
+        findings.append(Finding(check: check, problem: problem, remedy: remedy, step: step))
     }
 
     /// Adds a finding whose remedy needs restarts. None of them may take the majority.
-    private mutating func add(
-        _ check: Finding.Check,
-        _ problem: String,
-        restartAfter remedy: String
-    ) {
-        let restart = "systemctl restart holdfast"
+    private mutating func add(_ check: DoctorCheck, _ problem: String, restartAfter remedy: String)
+    {
         guard fewestVoters >= 3 else {
             let cost = "With fewer than three nodes, a restart interrupts the service"
-            return add(check, problem, "\(remedy). \(cost)", restart)
+            return add(check, problem, "\(remedy). \(cost)", .systemctl("restart holdfast"))
         }
         let order =
             verdict.spareNodes > 0
             ? "Restart one node at a time, each on its machine and with its name"
             : "A restart now would take the majority, so first mend the nodes"
-        add(
-            check,
-            problem,
-            "\(remedy). \(order)",
-            "holdfastd --check && \(tool("can-stop NODE")) && \(restart)"
-        )
+        add(check, problem, "\(remedy). \(order)", .guardedRestart)
     }
-
-    private func tool(_ words: String) -> String { "holdfast \(words)\(options)" }
 
     /// Returns the names of the nodes with a problem; `nil` if there are none.
     private func names(_ hasProblem: (NodeReport) -> Bool) -> String? {

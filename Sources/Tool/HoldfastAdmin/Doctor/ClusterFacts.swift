@@ -3,22 +3,16 @@
 import ClusterConfig
 package import ClusterStatus
 import HoldfastWire
+import NodeBasics
 import Sealing
 
 package struct ClusterFacts {
-    /// A warning of a node about its set-up (`SetupCheck` in the server).
-    struct Warning {
-        let node: String
-        let message: String
-        var details: [String: String] = [:]
-    }
-
     var now = CreationTime.now.unixSeconds
     let status: ClusterStatus
     let nodes: [NodeConfiguration]
-    /// The configuration in force at each node that answers, by its name.
-    var configurations: [String: [String: String]] = [:]
-    var warnings: [Warning] = []
+    /// The configuration in force at each node that answers, and its warnings, by its name.
+    var configurations: [String: NodeSettings] = [:]
+    var warnings: [String: [SetupWarning]] = [:]
     var stored: StoredSettings?
     var uncovered: [KeySample.Uncovered] = []
     /// What could not be read, and why.
@@ -77,12 +71,18 @@ extension ClusterFacts {
             return Dictionary(fields.names.map { ($0, fields.text($0) ?? "-") }) { first, _ in first
             }
         }
-        configurations[node] = texts(report["settings"])
+        configurations[node] = NodeSettings(texts: texts(report["settings"]))
         guard case .array(let items)? = report["setup"] else {
             return gaps.append("the set-up of \(node) (its reply lacks that)")
         }
-        warnings += items.map(ReplyFields.init).map {
-            Warning(node: node, message: $0.text("message") ?? "?", details: texts($0["details"]))
+        for fields in items.map(ReplyFields.init) {
+            var details = texts(fields["details"])
+            let check = details.removeValue(forKey: "check").flatMap(DoctorCheck.init) ?? .setup
+            warnings[node, default: []].warning(
+                fields.text("message") ?? "?",
+                check: check,
+                details
+            )
         }
     }
 }

@@ -4,6 +4,7 @@ import ArgumentParser
 import Bytes
 import HoldfastAdmin
 import HoldfastClient
+import NodeBasics
 import Sealing
 
 struct Doctor: AsyncParsableCommand {
@@ -19,7 +20,7 @@ struct Doctor: AsyncParsableCommand {
     @OptionGroup var options: ClusterWideOptions
 
     @Option(help: "A check whose findings you accept. Can be repeated.")
-    var waive: [Finding.Check] = []
+    var waive: [DoctorCheck] = []
 
     @Option(help: "The prefix of keys that are no sessions, and need no rule. Can be repeated.")
     var otherKeys: [String] = []
@@ -32,7 +33,7 @@ struct Doctor: AsyncParsableCommand {
         let notice = startWaitingNotice()
         let cluster = await options.cluster.connect()
         let checkup = await poll(every: .milliseconds(500)) {
-            Checkup(await ClusterFacts(of: cluster, otherKeys: otherKeys), options: connection)
+            Checkup(await ClusterFacts(of: cluster, otherKeys: otherKeys))
         } until: { checkup in
             // The nodes report a new backup, and the keys of a new rule, a moment later.
             !checkup.findings.contains {
@@ -48,7 +49,7 @@ struct Doctor: AsyncParsableCommand {
                     "check": .text(finding.check.rawValue),
                     "waived": .flag(waive.contains(finding.check)),
                     "problem": .text(finding.problem), "remedy": .text(finding.remedy),
-                    "command": .text(finding.command),
+                    "command": .text(finding.step.command(options: connection)),
                 ]
             }
             printOutput(json: [
@@ -59,11 +60,11 @@ struct Doctor: AsyncParsableCommand {
                 open.flatMap {
                     [
                         "[\($0.check.rawValue)] \($0.problem).", "  \($0.remedy):",
-                        "    \($0.command)", "",
+                        "    \($0.step.command(options: connection))", "",
                     ]
                 }
             )
-            if open.contains(where: { $0.command.firstRange(of: "systemctl") != nil }) {
+            if open.contains(where: \.step.needsSystemd) {
                 printOutput(
                     "'systemctl' is for nodes that systemd runs. On Kubernetes, change the chart's "
                         + "values instead; for a local cluster, see 'scripts/cluster --help'."

@@ -1,0 +1,25 @@
+// A risk in a node's set-up. The node logs it, and `holdfast doctor` makes a finding of it.
+
+/// The checks of `holdfast doctor`. Scripts waive these names, so they stay.
+package enum DoctorCheck: String, CaseIterable, Sendable {
+    case nodes, clocks, failures, zones, tls, encryption, users, certificates, memory, backup
+    case logouts, sessions, rules, settings, upgrade, `import`, keys, unchecked
+    case setup, swap, gateway, reads
+}
+
+package struct SetupWarning: Equatable, Sendable {
+    package let check: DoctorCheck
+    /// Fixed text, which is only shown. It is sent, because the tool may be older than the node.
+    package let message: String
+    package let details: [String: String]
+}
+
+extension [SetupWarning] {
+    package mutating func warning(
+        _ message: String,
+        check: DoctorCheck = .setup,
+        _ details: [String: String] = [:]
+    ) {
+        append(SetupWarning(check: check, message: message, details: details))
+    }
+}
