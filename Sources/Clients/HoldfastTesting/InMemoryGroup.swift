@@ -36,7 +36,7 @@ struct InMemoryGroup {
             switch try reader.read(frame) {
             case .keyed(let keyed):
                 let result = execute(keyed.action)
-                guard result == .needsConfirmation,
+                guard result == .failed(.unconfirmed),
                     let again = reader.repeating(frame, isConfirmed: true)
                 else { return result.reply }
                 return execute(again.action).reply
@@ -85,7 +85,7 @@ struct InMemoryGroup {
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))
             }
             let validation = machine.validate(request.withoutCountingUse, now: now)
-            return validation.isUnconfirmed ? .needsConfirmation : .value(reply(validation, now))
+            return validation.isUnconfirmed ? .failed(.unconfirmed) : .value(reply(validation, now))
         }
     }
 }

@@ -18,11 +18,13 @@ package struct Envelope: Sendable {
     package var isRepeat = false
     /// A proxy's: the milliseconds from opening the connection to checking that the client waits.
     package var checkedAt: UInt64 = 0
+    /// A proxy's: whether an error must have its code (`ErrorReply.withCode`).
+    package var wantsCode = false
     /// Empty for commands on keys, which need no random values.
     fileprivate private(set) var seed: [UInt8]
 
     private static let seedBytes = 32
-    private static let (repeatFlag, extensionFlag): (UInt8, UInt8) = (1, 2)
+    private static let (repeatFlag, extensionFlag, codeFlag): (UInt8, UInt8, UInt8) = (1, 2, 4)
     /// A proxy's number stands for so many bits of steps: more than one for each slot.
     private static let stepBits: UInt64 = 15
 
@@ -90,12 +92,12 @@ package struct Envelope: Sendable {
         var reader = ByteReader(frame.bytes(1))
         guard let checkedAt = isProxys ? try? reader.readUInt64() : 0,
             var id = try? ForwardID(from: &reader), let flags = try? reader.readUInt8(),
-            flags <= Self.repeatFlag | Self.extensionFlag,
+            flags <= Self.repeatFlag | Self.extensionFlag | Self.codeFlag,
             flags & Self.extensionFlag == 0 || (try? id.readExtension(from: &reader)) != nil,
             reader.remaining == 0 || reader.remaining == Self.seedBytes
         else { throw .syntax }
         (self.id, isRepeat, seed) = (id, flags & Self.repeatFlag != 0, Array(reader.readRest()))
-        self.checkedAt = checkedAt
+        (self.checkedAt, wantsCode) = (checkedAt, flags & Self.codeFlag != 0)
         frame = frame.dropFirst(2)
     }
 
@@ -108,7 +110,8 @@ package struct Envelope: Sendable {
         var writer = ByteWriter(capacity: 88)
         if isProxys { writer.write(checkedAt) }
         id.encode(into: &writer)
-        writer.write((isRepeat ? Self.repeatFlag : 0) | (id.isExtended ? Self.extensionFlag : 0))
+        let flags = (isRepeat ? Self.repeatFlag : 0) | (id.isExtended ? Self.extensionFlag : 0)
+        writer.write(flags | (isProxys && wantsCode ? Self.codeFlag : 0))
         if id.isExtended { id.encodeExtension(into: &writer) }
         writer.write(seed)
         return writer.bytes

@@ -157,10 +157,8 @@ extension Action {
     package func read(_ keyspace: Keyspace, now: MachineTime) -> RESPValue {
         switch self {
         case .readKeys(let call): keyspace.read(call, now: now)
-        // Earlier levels have no versions, so WATCH would miss changes.
-        case .readTransaction(let transaction) where keyspace.isVersioned:
-            keyspace.read(transaction, now: now)
-        default: RESPValue(.oldLevel(needing: .redisCommands))
+        case .readTransaction(let transaction): keyspace.read(transaction, now: now)
+        default: preconditionFailure("no read of keys")
         }
     }
 }

@@ -40,7 +40,7 @@ package struct Fitness: Sendable {
     private struct Peer: Sendable {
         let id: NodeID
         var isAlive = false
-        /// `nil` while the peer is silent, and for an older release.
+        /// `nil` while the peer is silent.
         var vitals: Vitals?
         var receivedAt = 0
         /// The process whose end or silence would be a failure.

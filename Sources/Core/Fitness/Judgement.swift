@@ -14,7 +14,7 @@ package struct Judgement: Equatable, Sendable {
     package internal(set) var needsTest = false
     /// Peers with signs of an ailment, which will soon give up their groups if the signs last.
     package internal(set) var shakyPeers: [NodeID] = []
-    /// The peers that are less than fit. An older release sends no vitals, and so is fit.
+    /// The peers that are less than fit.
     var peerStandings: [NodeID: Standing] = [:]
     /// The ticks that a node needs to store a vote, for this node and each live peer.
     var voteTicks: [NodeID: Int] = [:]

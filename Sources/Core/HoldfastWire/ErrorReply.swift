@@ -1,13 +1,18 @@
-// An error reply: a code in capitals, a space and a message. Whether a write may be sent again
-// depends on the text, which released clients read too. So the phrases that state the
-// effect are written and read here.
+// An error reply: a code in capitals, a space and a message. Two documented phrases state whether
+// the request has had an effect, and they are written and read here. Nodes and proxies need more
+// than that, and exchange a `Failure`.
 
 /// An error reply, and what it says about the request.
 package struct ErrorReply: Error, Hashable, Sendable {
     /// The whole reply, including its code.
     package let text: String
+    /// The failure, if the code and the effect do not show it.
+    var mark: Failure?
 
     package init(_ text: String) { self.text = text }
+
+    package static func == (left: Self, right: Self) -> Bool { left.text == right.text }
+    package func hash(into hasher: inout Hasher) { hasher.combine(text) }
 
     /// The first word, such as `ERR`.
     package var code: String { Self.string(text.utf8.prefix { $0 != UInt8(ascii: " ") }) }
@@ -65,6 +70,9 @@ package struct ErrorReply: Error, Hashable, Sendable {
 
     package static let tooManyClients = ErrorReply("ERR max number of clients reached")
     package var isTooManyClients: Bool { starts(with: "ERR max number of clients") }
+    package static let syntax = ErrorReply("ERR syntax error")
+    package var isUnknownCommand: Bool { starts(with: "ERR unknown command") }
+    package var isUnknownSubcommand: Bool { starts(with: "ERR unknown subcommand") }
     package static let notInteger = ErrorReply("ERR value is not an integer or out of range")
 
     package static func arity(_ command: String) -> ErrorReply {

@@ -71,7 +71,7 @@ package struct Keyspace: Sendable {
 
     /// Adopts the rules of a cluster level.
     package mutating func follow(_ level: ClusterLevel) {
-        isVersioned = level.has(.redisCommands)
+        isVersioned = level.has(.keyVersions)
         hasRuleCounts = level.has(.ruleCounts)
         isPriced = level.has(.prices)
         if !hasImportReceipts, level.has(.importReceipts) { beginReceipts() }

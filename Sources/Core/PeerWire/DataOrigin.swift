@@ -6,15 +6,12 @@
 // nodes with incompatible origins refuse each other (`KnownPeers`).
 //
 //     number sent   meaning
-//     0             the cluster started empty, or the sender's release is too old to send an origin
+//     0             the cluster started empty
 //     1             the node waits to be added and has no data yet
 //     2 or more     the fingerprint (hash) of the restored state
 //
 // Nodes that have skipped a command of the log (`skip-commands`) differ from the others in the same
-// way. They count as restored, to a state from a reserved range, which older releases send too.
-//
-// The number shares a field of the handshake with the codec version (Hello.swift). An older release
-// reads the whole field as an unknown future version, and falls back to its own latest version.
+// way. They count as restored, to a state from a reserved range.
 
 /// The origin of a node's data.
 package enum DataOrigin: Hashable, Sendable {
@@ -26,8 +23,7 @@ package enum DataOrigin: Hashable, Sendable {
     /// shortened by `state(of:)`.
     case restored(state: UInt64)
 
-    /// The number of fingerprint bits that are sent. The field is a log index of 62 bits, of which
-    /// the codec version and the cluster level take eight.
+    /// The number of fingerprint bits that are stored and sent.
     private static let fingerprintBits: UInt64 = 54
 
     /// Shortens a fingerprint of 64 bits to the bits that are sent. The result is at least 2,
@@ -69,8 +65,8 @@ package enum DataOrigin: Hashable, Sendable {
     func isCompatible(with peer: DataOrigin, isKnown: Bool) -> Bool {
         switch (self, peer) {
         case (.restored(let own), .restored(let other)): own == other
-        // A known peer was checked when it first connected. It may now run an older release that
-        // does not send its origin. A skip, however, changes the origin of known peers.
+        // A known peer was checked when it first connected. Its directory may be older than the
+        // record of origins. A skip, however, changes the origin of known peers.
         case (.restored, .bootstrapped), (.bootstrapped, .restored):
             isKnown && !hasSkipped && !peer.hasSkipped
         case (.joining, _), (_, .joining), (.bootstrapped, .bootstrapped): true

@@ -2,29 +2,28 @@
 //
 //      4 bytes   length of what follows the checksum
 //      4 bytes   CRC-32C of what follows
-//      1 byte    codec version: 1 to 6
-//      1 byte    kind: hello (version 1), message (any version), heartbeats or notice (from 2),
-//                vitals (from 5)
+//      1 byte    codec version: 6 or 7; also see PreviousRelease.swift
+//      1 byte    `FrameKind`
 //     16 bytes   cluster id
 //      ...       body, depending on the kind
 //
 // The bodies follow. A field is a varint, unless its size in bytes follows a colon.
 //
-//     hello        node:8 | number of groups:2
+//     hello        node:8 | number of groups:2 | highest level:1 | incarnation:8 | origin:8 |
+//                  any further bytes, for later releases
 //     message      group:2 | the Raft message (MessageEncoding.swift)
-//     heartbeats   from | to | count | beats | count | answers, and from version 3: count | reads
-//       beat       group | term | commit | round, and from version 3: isForLease:1,
-//                  and from version 6: group time (MessageEncoding.swift)
-//       answer     group | term | round, and from version 6: 1 + room in the log (0 for any)
+//     heartbeats   from | to | count | beats | count | answers | count | reads
+//       beat       group | term | commit | round | isForLease:1 | group time
+//       answer     group | term | round | 1 + room in the log (0 for any)
 //       read       group | term | BodyTag:1 | the fields of a readRequest or readResponse
-//     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none),
-//                  and from version 3: isMemoryFull:1 | founders:4 | count | leads,
-//                  and from version 4: cluster port:2 | standalone port:2 | peer port:2 |
-//                  count | bytes of applications
+//     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none) |
+//                  isMemoryFull:1 | founders:4 | count | leads | cluster port:2 |
+//                  standalone port:2 | peer port:2 | count | bytes of applications,
+//                  and from version 7: consent:1
 //       lead       group | term | level:1 | excluded at (index, 0 for not) | count | events
 //     vitals       from | to | process:8 | standing:1 | ailment:1 (0 for none) | stalled | disk |
-//                  write | count | complaints | count | doubts | count | suspects,
-//                  and from version 6: count | recent suspects | hasSymptom:1 | fillsLink:1
+//                  write | count | complaints | count | doubts | count | suspects |
+//                  count | recent suspects | hasSymptom:1 | fillsLink:1
 //
 // A connection starts with a hello (Hello.swift). Every later frame contains the cluster and both
 // node ids, so a node can detect a misdirected frame. A message frame is for one group, a
@@ -44,6 +43,14 @@ package enum Frame: Hashable, Sendable {
     indirect case vitals(Vitals, from: NodeID, to: NodeID)
 }
 
+/// Whether a node agrees that the cluster's level rises by itself (`RiseSchedule`).
+package enum RiseConsent: UInt8, Hashable, Sendable {
+    case waiting = 0
+    case given = 1
+    /// An operator keeps the way back to the previous release open.
+    case held = 2
+}
+
 /// A node's status report to a peer. The peer uses it to decide which node should lead and, at
 /// startup, to detect a wrong clock or a lost data directory.
 package struct Notice: Hashable, Sendable {
@@ -61,10 +68,12 @@ package struct Notice: Hashable, Sendable {
     package var founders: UInt32 = 0
     /// The placed groups that the sender leads.
     package var leads: [Lead] = []
-    /// The ports at which the sender listens; `nil` before version 4.
+    /// The ports at which the sender listens.
     package var ports: Ports?
     /// What the sender stores of the applications with a limit, by number, if groups are placed.
     package var applicationBytes: [Int] = []
+    /// `nil` in version 6.
+    package var consent: RiseConsent?
 
     package struct Ports: Hashable, Sendable {
         package var cluster: UInt16
@@ -208,14 +217,13 @@ extension Frame {
 }
 
 extension Standing {
-    /// The last came with version 6.
     static let byCode: [Standing] = [
         .fit, .lastResort, .badLink, .unfit, .lowOnSpace, .stopping, .onProbation,
     ]
 }
 
 extension Vitals {
-    static func lists(in version: CodecVersion) -> [WritableKeyPath<Vitals, [NodeID]>] {
-        [\.complaints, \.doubts, \.suspects] + (version >= .v6 ? [\.recentSuspects] : [])
+    static var lists: [WritableKeyPath<Vitals, [NodeID]>] {
+        [\.complaints, \.doubts, \.suspects, \.recentSuspects]
     }
 }

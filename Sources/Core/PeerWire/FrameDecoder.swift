@@ -14,21 +14,17 @@ package struct FrameDecoder: Sendable {
     package init(cluster: ClusterID) { self.cluster = cluster }
 
     /// Returns the next complete frame and consumes its bytes; returns `nil` if more bytes are
-    /// needed. A hello from this cluster is held until the next frame is complete, because that
-    /// frame may be a supplement with more fields of the hello (Hello.swift). A hello from a
-    /// different cluster is returned immediately, so that the caller can refuse it.
+    /// needed. A hello of another cluster is returned, so that the caller can refuse it.
     package func next(from buffer: inout ByteBuffer) throws(DecodeError) -> Frame? {
         var rest = buffer
-        guard var frame = try read(from: &rest) else { return nil }
-        if case .hello(var hello) = frame, hello.cluster == cluster {
-            var lookahead = rest
-            guard let second = try read(from: &lookahead) else { return nil }
-            if case .message(_, let message) = second, try hello.readSupplement(message) {
-                frame = .hello(hello)
-                rest = lookahead
-            }
+        guard let raw = try RawFrame(from: &rest) else { return nil }
+        guard raw.cluster == cluster || raw.kind == .hello else {
+            throw .invalid("frame of another cluster")
         }
-        buffer = rest
+        let frame =
+            raw.version == Frame.firstVersion
+            ? try decodeFirstVersion(raw, before: &rest) : try decode(raw)
+        if frame != nil { buffer = rest }
         return frame
     }
 
@@ -46,58 +42,29 @@ package struct FrameDecoder: Sendable {
         return min(max(missing, 0), Limits.reserveBytesMax)
     }
 
-    /// Decodes one frame. Leaves `buffer` unchanged if none is complete.
-    private func read(from buffer: inout ByteBuffer) throws(DecodeError) -> Frame? {
-        let start = buffer.readerIndex
-        guard
-            let length = buffer.getInteger(at: start, endianness: .little, as: UInt32.self),
-            let checksum = buffer.getInteger(at: start + 4, endianness: .little, as: UInt32.self)
-        else { return nil }
-        guard length <= Limits.frameBytesMax else { throw .tooLarge(Int(length)) }
-        guard buffer.readableBytes >= Frame.prefixBytes + Int(length) else { return nil }
-        buffer.moveReaderIndex(forwardBy: Frame.prefixBytes)
-        guard let body = buffer.readBytes(length: Int(length)) else { return nil }
-        guard CRC32C.checksum(body) == checksum else { throw .checksumMismatch }
-        return try decode(body)
-    }
-
-    private func decode(_ body: [UInt8]) throws(DecodeError) -> Frame {
-        var reader = ByteReader(body)
-        let versionByte = try reader.readUInt8()
-        guard let version = CodecVersion(rawValue: versionByte) else {
-            throw .unknownTag(versionByte)
-        }
-        let tag = try reader.readUInt8()
-        guard let kind = FrameKind(rawValue: tag), kind.isKnown(in: version) else {
-            throw .unknownTag(tag)
-        }
-        let senderCluster = try reader.readClusterID()
-        guard senderCluster == cluster || kind == .hello else {
-            throw .invalid("frame of another cluster")
+    private func decode(_ raw: consuming RawFrame) throws(DecodeError) -> Frame {
+        guard let version = CodecVersion(rawValue: raw.version) else {
+            throw .unknownTag(raw.version)
         }
         let frame: Frame
-        switch kind {
-        case .hello:
-            frame = .hello(try readHello(&reader, senderCluster))
+        switch raw.kind {
+        case .hello: return .hello(try readHello(&raw.body, raw.cluster))
         case .message:
-            let group = GroupID(try reader.readUInt16())
-            frame = .message(group, try reader.readMessage(version))
-        case .heartbeats:
-            frame = .heartbeats(try readHeartbeats(&reader, version))
-        case .notice:
-            frame = .notice(try readNotice(&reader, version))
+            let group = GroupID(try raw.body.readUInt16())
+            var message = try raw.body.readUntimedMessage()
+            message.time = try raw.body.readGroupTime()
+            frame = .message(group, message)
+        case .heartbeats: frame = .heartbeats(try readHeartbeats(&raw.body))
+        case .notice: frame = .notice(try readNotice(&raw.body, version))
         case .vitals:
-            let (from, to) = (NodeID(try reader.readVarint()), NodeID(try reader.readVarint()))
-            frame = .vitals(try readVitals(&reader, version), from: from, to: to)
+            let (from, to) = (NodeID(try raw.body.readVarint()), NodeID(try raw.body.readVarint()))
+            frame = .vitals(try readVitals(&raw.body), from: from, to: to)
         }
-        try reader.expectEnd()
+        try raw.body.expectEnd()
         return frame
     }
 
-    private func readVitals(
-        _ reader: inout ByteReader,
-        _ version: CodecVersion
-    ) throws(DecodeError) -> Vitals {
+    private func readVitals(_ reader: inout ByteReader) throws(DecodeError) -> Vitals {
         var vitals = Vitals()
         vitals.process = try reader.readUInt64()
         let (standing, ailment) = (try reader.readUInt8(), try reader.readUInt8())
@@ -109,13 +76,12 @@ package struct FrameDecoder: Sendable {
         vitals.stalledMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
         vitals.diskMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
         vitals.writeMilliseconds = try reader.readCount(limit: Vitals.millisecondsMax)
-        for nodes in Vitals.lists(in: version) {
+        for nodes in Vitals.lists {
             for _ in 0..<(try reader.readCount(limit: Limits.knownPeersMax)) {
                 vitals[keyPath: nodes].append(NodeID(try reader.readVarint()))
             }
         }
-        vitals.hasSymptom = version >= .v6 ? try reader.readFlag() : vitals.ailment != nil
-        if version >= .v6 { vitals.fillsLink = try reader.readFlag() }
+        (vitals.hasSymptom, vitals.fillsLink) = (try reader.readFlag(), try reader.readFlag())
         return vitals
     }
 
@@ -130,7 +96,6 @@ package struct FrameDecoder: Sendable {
             time: try reader.readUInt64(),
             recordedIncarnation: Incarnation(rawValue: try reader.readUInt64())
         )
-        guard version >= .v3 else { return notice }
         notice.isMemoryFull = try reader.readFlag()
         notice.founders = try reader.readUInt32()
         for _ in 0..<(try reader.readCount(limit: Limits.heartbeatsMax)) {
@@ -149,7 +114,6 @@ package struct FrameDecoder: Sendable {
             }
             notice.leads.append(lead)
         }
-        guard version >= .v4 else { return notice }
         notice.ports = try Notice.Ports(
             cluster: reader.readUInt16(),
             standalone: reader.readUInt16(),
@@ -158,27 +122,29 @@ package struct FrameDecoder: Sendable {
         for _ in 0..<(try reader.readCount(limit: Limits.applicationsMax)) {
             notice.applicationBytes.append(try reader.readCount(limit: Limits.applicationBytesMax))
         }
+        if version >= .v7 { notice.consent = try reader.readEnum(RiseConsent.self) }
         return notice
     }
 
-    /// Reads a hello frame. The supplement, if one follows, sets the other fields of the hello.
-    private func readHello(
-        _ reader: inout ByteReader,
-        _ senderCluster: ClusterID
-    ) throws(DecodeError) -> Hello {
-        let node = NodeID(try reader.readUInt64())
+    private func readHello(_ reader: inout ByteReader, _ cluster: ClusterID) throws(DecodeError)
+        -> Hello
+    {
+        let (node, groupCount) = (NodeID(try reader.readUInt64()), try reader.readUInt16())
+        let level = ClusterLevel(rawValue: try reader.readUInt8())
+        guard let incarnation = Incarnation(rawValue: try reader.readUInt64()) else {
+            throw .invalid("a hello without an incarnation")
+        }
         return Hello(
-            cluster: senderCluster,
+            cluster: cluster,
             node: node,
-            groupCount: try reader.readUInt16(),
-            version: .v1,
-            incarnation: nil
+            groupCount: groupCount,
+            level: level,
+            incarnation: incarnation,
+            origin: DataOrigin(number: try reader.readUInt64())
         )
     }
 
-    private func readHeartbeats(_ reader: inout ByteReader, _ version: CodecVersion)
-        throws(DecodeError) -> Heartbeats
-    {
+    private func readHeartbeats(_ reader: inout ByteReader) throws(DecodeError) -> Heartbeats {
         let from = NodeID(try reader.readVarint())
         var heartbeats = Heartbeats(from: from, to: NodeID(try reader.readVarint()))
         // Do not trust the counts when reserving memory: a beat takes at least four bytes of the
@@ -190,8 +156,8 @@ package struct FrameDecoder: Sendable {
             let term = try reader.readTerm()
             let commit = try reader.readLogIndex()
             var heartbeat = Heartbeat(commit: commit, round: try reader.readRound())
-            if version >= .v3 { heartbeat.isForLease = try reader.readFlag() }
-            let time = try reader.readTime(version)
+            heartbeat.isForLease = try reader.readFlag()
+            let time = try reader.readGroupTime()
             heartbeats.beats.append(
                 .init(group: group, term: term, heartbeat: heartbeat, time: time)
             )
@@ -204,17 +170,41 @@ package struct FrameDecoder: Sendable {
             let group = try reader.readGroupID()
             let term = try reader.readTerm()
             var response = HeartbeatResponse(round: try reader.readRound())
-            let room = version >= .v6 ? try reader.readCount(limit: .max / 2) : 0
+            let room = try reader.readCount(limit: .max / 2)
             if room > 0 { response.logRoom = room - 1 }
             heartbeats.answers.append(.init(group: group, term: term, response: response))
         }
-        guard version >= .v3 else { return heartbeats }
         for _ in 0..<(try reader.readCount(limit: Limits.heartbeatsMax)) {
             let (group, term) = (try reader.readGroupID(), try reader.readTerm())
-            let body = try reader.readTagged(version)
-            guard CodecVersion(neededBy: body) == .v3 else { throw .invalid("not a read message") }
+            let body = try reader.readTagged()
+            guard BodyTag(body) == .readRequest || BodyTag(body) == .readResponse else {
+                throw .invalid("not a read message")
+            }
             heartbeats.reads.append(.init(group: group, term: term, body: body))
         }
         return heartbeats
+    }
+}
+
+/// A frame with a correct checksum, whose header is read.
+struct RawFrame {
+    let version: UInt8
+    let kind: FrameKind
+    let cluster: ClusterID
+    var body: ByteReader
+
+    /// Takes a frame from `buffer`; `nil` if none is complete.
+    init?(from buffer: inout ByteBuffer) throws(DecodeError) {
+        guard let length = buffer.readInteger(endianness: .little, as: UInt32.self),
+            let checksum = buffer.readInteger(endianness: .little, as: UInt32.self)
+        else { return nil }
+        guard length <= Limits.frameBytesMax else { throw .tooLarge(Int(length)) }
+        guard let bytes = buffer.readBytes(length: Int(length)) else { return nil }
+        guard CRC32C.checksum(bytes) == checksum else { throw .checksumMismatch }
+        var reader = ByteReader(bytes)
+        version = try reader.readUInt8()
+        kind = try reader.readEnum(FrameKind.self)
+        cluster = try reader.readClusterID()
+        body = reader
     }
 }

@@ -28,8 +28,8 @@ package import RaftCore
 
 /// The result of `KnownPeers.admit`.
 package enum Admission: Hashable, Sendable {
-    /// The peer is allowed: its incarnation matches the record, or it has never sent one. The
-    /// records are unchanged, but a joining node may have adopted an `origin` that it must store.
+    /// The peer is allowed: its incarnation matches the record. The records are unchanged, but a
+    /// joining node may have adopted an `origin` that it must store.
     case known
     /// The peer is allowed as soon as the change that `admit` made is durable. Until then, no
     /// message of the peer may be processed.
@@ -43,18 +43,19 @@ package enum Admission: Hashable, Sendable {
         case ownID(NodeID)
         /// The peer reconnected with a different data directory.
         case otherIncarnation(NodeID, was: Incarnation, now: Incarnation)
-        /// The peer returned with a release that does not send its incarnation.
-        case missingIncarnation(NodeID, was: Incarnation)
         /// The peer's data origin differs from this node's.
         case otherOrigin(NodeID, peer: DataOrigin, own: DataOrigin)
-        /// The peer runs the first release, and this node's groups are at a higher cluster level.
-        case firstLevelOnly(NodeID, groups: ClusterLevel)
+        /// The peer could serve a group below the floor: its release is older than the previous
+        /// one, or this node's data shows that the upgrade to that one was not finished.
+        case belowFloor(NodeID)
+        /// The peer runs the previous release, and the cluster has left its level.
+        case previousRelease(NodeID)
         /// The table already has `Limits.knownPeersMax` peers.
         case tooManyPeers
     }
 }
 
-/// The incarnations of all admitted peers that have sent one.
+/// The incarnations of all admitted peers.
 package struct KnownPeers: Hashable, Sendable {
     private struct Peer: Hashable, Sendable {
         var id: NodeID
@@ -66,8 +67,9 @@ package struct KnownPeers: Hashable, Sendable {
     private let groupCount: UInt16
     /// The origin of this node's data. Not in `encoded`: the owner stores it elsewhere.
     package var origin: DataOrigin
-    /// The highest cluster level of this node's groups. Not in `encoded` either.
-    package var level = ClusterLevel.first
+    /// The highest cluster level of this node's data; the floor if it has none. Not in `encoded`
+    /// either.
+    package var level = ClusterLevel.floor
     /// Ascending by id.
     private var peers: [Peer] = []
 
@@ -85,10 +87,9 @@ package struct KnownPeers: Hashable, Sendable {
         peers.first { $0.id == node }?.incarnation
     }
 
-    /// Checks a hello and records the incarnation of a new peer. A hello without an incarnation is
-    /// allowed if the peer has never sent one; a lost disk is then undetectable until the peer is
-    /// upgraded. A joining node adopts the `origin` of the first restored peer, and then refuses
-    /// peers that were restored from a different state.
+    /// Checks a hello and records the incarnation of a new peer. A joining node adopts the
+    /// `origin` of the first restored peer, and then refuses peers that were restored from a
+    /// different state.
     package mutating func admit(_ hello: Hello) -> Admission {
         guard hello.cluster == cluster else { return .refused(.otherCluster) }
         guard hello.groupCount == groupCount else {
@@ -98,29 +99,21 @@ package struct KnownPeers: Hashable, Sendable {
         guard origin.isCompatible(with: hello.origin, isKnown: self[hello.node] != nil) else {
             return .refused(.otherOrigin(hello.node, peer: hello.origin, own: origin))
         }
-        // Refuse a peer of the first release once the groups are at a higher level: it could not
-        // load their snapshots, and would request them forever. Later releases need no such check,
-        // because they stop when they receive a level that they do not support.
-        guard hello.level.has(.upgrades) || !level.has(.upgrades) else {
-            return .refused(.firstLevelOnly(hello.node, groups: level))
+        if hello.level < .latest {
+            guard level < .latest else { return .refused(.previousRelease(hello.node)) }
+            guard min(hello.level, level) >= .floor else {
+                return .refused(.belowFloor(hello.node))
+            }
         }
         if case (.joining, .restored) = (origin, hello.origin) { origin = hello.origin }
-        switch (self[hello.node], hello.incarnation) {
-        case (nil, nil):
-            return .known
-        case (nil, let now?):
-            guard peers.count < Limits.knownPeersMax else { return .refused(.tooManyPeers) }
-            let index = peers.firstIndex { $0.id > hello.node } ?? peers.endIndex
-            peers.insert(Peer(id: hello.node, incarnation: now), at: index)
-            return .new
-        case (let was?, nil):
-            return .refused(.missingIncarnation(hello.node, was: was))
-        case (let was?, let now?):
-            guard was == now else {
-                return .refused(.otherIncarnation(hello.node, was: was, now: now))
-            }
-            return .known
+        if let was = self[hello.node] {
+            let now = hello.incarnation
+            return was == now ? .known : .refused(.otherIncarnation(hello.node, was: was, now: now))
         }
+        guard peers.count < Limits.knownPeersMax else { return .refused(.tooManyPeers) }
+        let index = peers.firstIndex { $0.id > hello.node } ?? peers.endIndex
+        peers.insert(Peer(id: hello.node, incarnation: hello.incarnation), at: index)
+        return .new
     }
 }
 
@@ -143,11 +136,6 @@ extension Admission.Refusal {
             are missing, so the node cannot rejoin under this id. Put the old directory back, or \
             empty the new one and let the node join under a new id that replaces \(id.rawValue): \
             'holdfast members replace'
-            """
-        case .missingIncarnation(let id, let was):
-            """
-            node \(id.rawValue) no longer says which disk it has (before: \(was.hexadecimal)), \
-            because it runs an older release now. Start it with the release that it ran before
             """
         case .otherOrigin(let id, let peer, let own) where peer.hasSkipped || own.hasSkipped:
             """
@@ -182,10 +170,12 @@ extension Admission.Refusal {
             --join or 'join: true'. If this node is in use, node \(id.rawValue) needs another \
             'cluster-id'
             """
-        case .firstLevelOnly(let id, let groups):
+        case .belowFloor(let id):
+            "node \(id.rawValue) runs an older release. " + Self.upgradeRemedy
+        case .previousRelease(let id):
             """
-            node \(id.rawValue) runs an older release, which does not support the level of this \
-            cluster (\(groups)). Start it with the release of the other nodes
+            node \(id.rawValue) runs an older release, which does not support this cluster's \
+            format (level \(ClusterLevel.latest)). Start it with the release of the other nodes
             """
         case .tooManyPeers:
             "this node has met \(Limits.knownPeersMax) peers, the maximum, removed ones included"

@@ -18,7 +18,7 @@ package enum Limits {
     /// A cluster has at most 1,024 groups, so a full frame (about 100 KiB) has four per group.
     /// A sender that has more starts another frame.
     package static let heartbeatsMax = 4_096
-    /// Maximum counts of events in a lead of a notice. This release sends eleven.
+    /// Maximum counts of events in a lead of a notice. Nodes send eleven.
     package static let eventKindsMax = 16
     /// Maximum applications in a notice, and the bytes of each: far from an overflow.
     package static let applicationsMax = 256

@@ -8,33 +8,22 @@ import Bytes
 import RaftCore
 
 extension ByteReader {
-    mutating func readMessage(_ version: CodecVersion) throws(DecodeError) -> Message {
-        let from = NodeID(try readVarint())
-        let to = NodeID(try readVarint())
-        let term = try readTerm()
-        let body = try readTagged(version)
-        return Message(from: from, to: to, term: term, body: body, time: try readTime(version))
+    /// Reads all but the group time.
+    mutating func readUntimedMessage() throws(DecodeError) -> Message {
+        let (from, to) = (NodeID(try readVarint()), NodeID(try readVarint()))
+        return Message(from: from, to: to, term: try readTerm(), body: try readTagged())
     }
 
-    mutating func readTime(_ version: CodecVersion) throws(DecodeError) -> GroupTime? {
-        guard version >= .v6, case let earliest = try readVarint(), earliest > 0 else { return nil }
+    mutating func readGroupTime() throws(DecodeError) -> GroupTime? {
+        guard case let earliest = try readVarint(), earliest > 0 else { return nil }
         let (latest, overflow) = earliest.addingReportingOverflow(try readVarint())
         guard !overflow, latest <= Int64.max else { throw .invalid("time out of range") }
         return GroupTime(term: try readTerm(), earliest: earliest, latest: latest)
     }
 
-    mutating func readTagged(_ version: CodecVersion) throws(DecodeError) -> Message.Body {
+    mutating func readTagged() throws(DecodeError) -> Message.Body {
         let tag = try readUInt8()
-        guard let kind = BodyTag(rawValue: tag), kind.isKnown(in: version) else {
-            throw .unknownTag(tag)
-        }
-        return try readBody(kind, version)
-    }
-
-    private mutating func readBody(
-        _ kind: BodyTag,
-        _ version: CodecVersion
-    ) throws(DecodeError) -> Message.Body {
+        guard let kind = BodyTag(rawValue: tag) else { throw .unknownTag(tag) }
         switch kind {
         case .preVoteRequest:
             let term = try readTerm()
@@ -48,7 +37,7 @@ extension ByteReader {
         case .voteResponse:
             return .voteResponse(VoteResponse(granted: try readFlag()))
         case .appendRequest:
-            return .appendRequest(try readAppendRequest(version))
+            return .appendRequest(try readAppendRequest())
         case .appendResponse:
             return .appendResponse(try readAppendResponse())
         case .heartbeat:
@@ -94,9 +83,7 @@ extension ByteReader {
 
     /// Reads an AppendEntries. The entries follow `previous` consecutively, so their indexes are
     /// not sent. Each term is sent as the difference from the preceding entry's term.
-    private mutating func readAppendRequest(
-        _ version: CodecVersion
-    ) throws(DecodeError) -> AppendRequest {
+    private mutating func readAppendRequest() throws(DecodeError) -> AppendRequest {
         let previous = try readPosition()
         let commit = try readLogIndex()
         let count = try readCount(limit: Limits.entriesMax)
@@ -112,19 +99,15 @@ extension ByteReader {
                 throw .invalid("term out of range")
             }
             position = LogPosition(term: Term(term), index: position.index.next)
-            let content = try readContent(version)
+            let content = try readContent()
             entries.append(Entry(term: position.term, index: position.index, content: content))
         }
         return AppendRequest(previous: previous, entries: entries, commit: commit)
     }
 
-    private mutating func readContent(
-        _ version: CodecVersion
-    ) throws(DecodeError) -> Entry.Content {
+    private mutating func readContent() throws(DecodeError) -> Entry.Content {
         let tag = try readUInt8()
-        guard let kind = EntryTag(rawValue: tag), kind.isKnown(in: version) else {
-            throw .unknownTag(tag)
-        }
+        guard let kind = EntryTag(rawValue: tag) else { throw .unknownTag(tag) }
         switch kind {
         case .noop: return .noop
         case .command: return .command(try readLengthPrefixed(limit: Limits.frameBytesMax))

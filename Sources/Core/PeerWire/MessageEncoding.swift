@@ -4,8 +4,7 @@
 // A field is a varint, unless its size in bytes follows a colon. A [field] starts with its length.
 // A position (marked @) is a term and an index. `Tags.swift` has the values of the tags.
 //
-//     message             from | to | term | BodyTag:1 | the fields of that tag,
-//                         and from version 6: group time
+//     message             from | to | term | BodyTag:1 | the fields of that tag | group time
 //     group time          earliest (0 for none), and unless that is 0: latest - earliest | term
 //
 //     preVoteRequest      proposed term | @last
@@ -36,12 +35,12 @@ import Bytes
 import RaftCore
 
 extension ByteWriter {
-    mutating func write(_ message: Message, _ version: CodecVersion) {
+    /// Writes all but the group time.
+    mutating func writeUntimed(_ message: Message) {
         writeVarint(message.from.rawValue)
         writeVarint(message.to.rawValue)
         writeVarint(message.term.rawValue)
         writeTagged(message.body)
-        if version >= .v6 { write(message.time) }
     }
 
     mutating func write(_ time: GroupTime?) {

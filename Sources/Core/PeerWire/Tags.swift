@@ -1,5 +1,4 @@
-// Defines the type tags of the peer protocol. Retired tags are never reused. A decoder accepts only
-// the tags that are valid in the frame's version.
+// Defines the type tags of the peer protocol. Retired tags are never reused.
 
 import RaftCore
 
@@ -10,15 +9,6 @@ enum FrameKind: UInt8 {
     case heartbeats = 3
     case notice = 4
     case vitals = 5
-
-    func isKnown(in version: CodecVersion) -> Bool {
-        switch self {
-        case .hello: version == .v1
-        case .message: true
-        case .heartbeats, .notice: version >= .v2
-        case .vitals: version >= .v5
-        }
-    }
 }
 
 /// The kind of a `Message.Body`.
@@ -67,12 +57,6 @@ enum BodyTag: UInt8 {
             case .uses: .uses
             }
     }
-
-    func isKnown(in version: CodecVersion) -> Bool {
-        if self == .uses { return version >= .v6 }
-        if rawValue >= Self.readRequest.rawValue { return version >= .v3 }
-        return rawValue < Self.snapshotChunk.rawValue || version >= .v2
-    }
 }
 
 /// The kind of an `Entry.Content`.
@@ -80,8 +64,6 @@ enum EntryTag: UInt8 {
     case noop = 0
     case command = 1
     case membership = 2
-
-    func isKnown(in version: CodecVersion) -> Bool { self != .membership || version >= .v2 }
 }
 
 /// The kind of an `AppendResponse`.

@@ -23,8 +23,8 @@ package enum ProxyLimits {
     static let redialTicks = 40
     /// The least time between two such connections: a wrong password must not flood the nodes.
     static let redialPauseTicks = 10
-    /// How long writes go without numbers after the cluster has refused one. That can last
-    /// only a moment: the nodes reach a new level one after the other.
+    /// How long writes go without numbers after the cluster has refused one. A group keeps
+    /// receipts for a limited number of senders.
     static let unnumberedTicks = 20
 
     /// With replies after 2 ms, so many links carry more requests than one thread can pass on.

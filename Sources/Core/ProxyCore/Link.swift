@@ -122,17 +122,18 @@ final class Link: SocketDelegate {
     }
 
     private func take(_ reply: ByteBuffer) {
-        let error = isStreaming ? nil : reply.asError
+        let refusal = isStreaming ? nil : reply.asError.map(NodeError.init)
+        let error = refusal?.error
         isStreaming = false
         guard let isClients = expected.popFirst() else {
             guard let client, client.hasRequestsInFlight else {
                 return closed(because: "replies: \(error?.text ?? "without a request")")
             }
-            return client.take(reply, error)
+            return client.take(reply, refusal)
         }
-        guard let error else { return }
+        guard let refusal, let error else { return }
         // The client logs in again, and sees the error itself.
-        if isClients, !error.suitsOtherNode, error.code != "OVERLOADED" { client?.close() }
+        if isClients, !refusal.suitsOtherNode, error.code != "OVERLOADED" { client?.close() }
         if !isClients, error.isDenial { proxy.refusedLogin(at: node, error) }
         closed(because: "replies: \(error.text)")
     }
@@ -146,7 +147,15 @@ final class Link: SocketDelegate {
     }
 }
 
-extension ErrorReply {
+/// An error from a node, without its code.
+struct NodeError {
+    let error: ErrorReply
     /// Whether the node itself says that it cannot serve. A script can return any error.
-    var suitsOtherNode: Bool { isTooManyClients || code == "UNAVAILABLE" && statesEffect }
+    let suitsOtherNode: Bool
+
+    init(_ received: ErrorReply) {
+        let (error, isDecided) = received.withoutCode
+        self.error = error
+        suitsOtherNode = error.isTooManyClients || !isDecided && error.code == "UNAVAILABLE"
+    }
 }

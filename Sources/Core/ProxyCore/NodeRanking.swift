@@ -19,7 +19,7 @@ struct NodeRanking {
         var addresses: [Pulse.Member]
         /// The failed connections since the start, which choose among them.
         var failures = 0
-        /// Its latest answer; `nil` without a connection. An older release counts as ready.
+        /// Its latest answer; `nil` without a connection.
         var pulse: Pulse?
         /// Why the last connection has ended.
         var failure: String?
@@ -76,13 +76,11 @@ struct NodeRanking {
 
     /// Takes an answer. Returns the reason if another process has the node's address.
     mutating func answered(_ id: UInt64, with pulse: Pulse) -> String? {
-        if !pulse.cluster.isEmpty {
-            if let cluster, pulse.cluster != cluster {
-                return "belongs to cluster \(pulse.cluster), not to \(cluster): after a restore, "
-                    + "restart the proxy"
-            }
-            cluster = pulse.cluster
+        if let cluster, pulse.cluster != cluster {
+            return "belongs to cluster \(pulse.cluster), not to \(cluster): after a restore, "
+                + "restart the proxy"
         }
+        cluster = pulse.cluster
         guard pulse.node == id else { return "has id \(pulse.node), not \(id)" }
         change(id) { [ticks] in ($0.pulse, $0.answeredAt, $0.silentSince) = (pulse, ticks, nil) }
         level = max(level, pulse.level)
@@ -104,8 +102,6 @@ struct NodeRanking {
         let agreed = terms.dropFirst(nodes.count / 2).first ?? 0
         for index in nodes.indices where nodes[index].answeredAt >= tick {
             nodes[index].isBehind = nodes[index].pulse.map { $0.term < agreed } ?? false
-            // An older release reports no term.
-            if nodes[index].pulse?.cluster.isEmpty == true { nodes[index].isBehind = false }
         }
     }
 
@@ -123,6 +119,7 @@ struct NodeRanking {
         guard let pulse = node.pulse else { return node.failure ?? "has not answered yet" }
         if isSilent(node) { return "is silent" }
         if !pulse.isReady { return "is starting, stopping or unfit" }
+        if level < .floor { return "has an old format: run 'holdfast upgrade finalize'" }
         return node.isBehind ? "has lost the leader" : nil
     }
 

@@ -148,8 +148,7 @@ package final class Proxy {
     package var unreadyReason: String? {
         let good = ranking.nodes.filter { ranking.problem(of: $0) == nil }.compactMap(\.pulse)
         guard !good.isEmpty else { return problems.joined(separator: ", ") }
-        // An older release reports no leader.
-        return good.contains { $0.leader != 0 || $0.cluster.isEmpty } ? nil : "no node has a leader"
+        return good.contains { $0.leader != 0 } ? nil : "no node has a leader"
     }
 
     // MARK: Links
@@ -171,7 +170,7 @@ package final class Proxy {
 
     // MARK: Writes
 
-    package var isNumbering: Bool { ranking.level.has(.orderedWrites) && ticks >= unnumberedUntil }
+    package var isNumbering: Bool { ticks >= unnumberedUntil }
 
     /// Prepares the envelope of a write for an attempt that is sent now.
     func number(_ write: ProxyRequest, lane: UInt64, on link: Link) {
@@ -185,6 +184,7 @@ package final class Proxy {
             write.envelope = Envelope(id, seededBy: write.needsSeed ? reader.secrets : nil)
         }
         write.envelope?.id.oldest = numbers.oldest
+        write.envelope?.wantsCode = ranking.level.hasErrorCodes
         write.envelope?.isRepeat = write.isInDoubt
         write.envelope?.checkedAt = checkedAt - link.createdAt
     }

@@ -271,17 +271,23 @@ package final class ProxyClient: SocketDelegate {
     // MARK: Replies
 
     /// Takes the reply to the first request.
-    func take(_ reply: ByteBuffer, _ error: ErrorReply?) {
+    func take(_ reply: ByteBuffer, _ refusal: NodeError?) {
         guard let request = requests.first else { return }
-        if let error, error.suitsOtherNode, request.isRepeatable || error.effect == .notDone {
-            if error == .unnumbered { proxy.stopNumbering(request) }
-            let isInDoubt = request.isInDoubt || request.isWrite && error.effect == .unknown
+        let error = refusal?.error
+        let isUnknown = error?.failure == .unknown
+        if let error, refusal?.suitsOtherNode == true, request.isRepeatable || !isUnknown {
+            if error.failure == .unnumbered { proxy.stopNumbering(request) }
+            let isInDoubt = request.isInDoubt || request.isWrite && isUnknown
             leaveNode(.unavailable, "replies: \(error.text)")
             request.isInDoubt = isInDoubt
             return
         }
-        if error?.effect == .unknown { proxy.counts.unknownOutcomes += 1 }
-        pass(reply)
+        if isUnknown { proxy.counts.unknownOutcomes += 1 }
+        if let error, request.envelope?.wantsCode == true {
+            pass(ByteBuffer(string: "-\(error.text)\r\n"))
+        } else {
+            pass(reply)
+        }
         removeFirst(isRefused: error != nil)
         switch request.kind {
         // The proxy's own login must be restored.

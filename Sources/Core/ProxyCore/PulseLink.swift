@@ -12,7 +12,6 @@ final class PulseLink: SocketDelegate {
     private var parser = ReplyParser(limits: ReplyLimits(replyBytesMax: 64 * 1024))
     /// The tick of the open question, or of the attempt to connect.
     private var askedAt: Int?
-    private var isOlderRelease = false
     private var isLoggingIn = false
     /// The tick from which a closed link may be replaced.
     private var redialTick: Int
@@ -44,8 +43,7 @@ final class PulseLink: SocketDelegate {
     private func sendQuestion() {
         askedAt = proxy.ticks
         proxy.ranking.asked(node)
-        // Unlike PING, RESET needs no login, so the node counts no error.
-        socket?.write(ByteBuffer(staticString: isOlderRelease ? "RESET\r\n" : "HOLDFAST PULSE\r\n"))
+        socket?.write(ByteBuffer(staticString: "HOLDFAST PULSE\r\n"))
         socket?.flush()
     }
 
@@ -65,10 +63,7 @@ final class PulseLink: SocketDelegate {
             return
         }
         askedAt = nil
-        if reply.asError?.lacksPulse == true { isOlderRelease = true }
-        var older = Pulse(cluster: "", node: node)
-        older.isReady = true
-        guard let pulse = isOlderRelease ? older : Pulse(reply) else {
+        guard let pulse = Pulse(reply) else {
             return closed(because: "replies: \(reply.asError?.text ?? "no pulse")")
         }
         if let problem = proxy.ranking.answered(node, with: pulse) { closed(because: problem) }

@@ -55,9 +55,7 @@ struct Patcher: Sendable {
         applied: LogIndex,
         _ machine: borrowing StateMachine
     ) -> [Command] {
-        guard machine.level.has(.patches), read(raft, after: applied, machine) else {
-            return writes
-        }
+        guard read(raft, after: applied, machine) else { return writes }
         var earlier = Changes(time: unapplied.reduce(now) { max($0, $1.time) })
         var encoded = writes
         for (index, write) in writes.enumerated() {

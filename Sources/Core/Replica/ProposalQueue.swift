@@ -73,7 +73,7 @@ struct ProposalQueue: Sendable {
     /// The replicas' state hashes, which the leader logs so that each replica can check its own.
     private var attestation: Attestation?
     /// The first commands of a new cluster.
-    private var bootstrapCommands: [Command] = []
+    private var levelCommands: [Command] = []
     /// Audit events that nodes report, such as a refused login.
     private var events: [SessionEvent] = []
     private var useBatches: [Uses] = []
@@ -91,7 +91,7 @@ struct ProposalQueue: Sendable {
     var hasQueued: Bool { waiting.count > 0 && pause == nil || hasProposal }
     private var hasProposal: Bool {
         !queued.isEmpty || !followUps.isEmpty || attestation != nil
-            || !bootstrapCommands.isEmpty || !events.isEmpty || !useBatches.isEmpty
+            || !levelCommands.isEmpty || !events.isEmpty || !useBatches.isEmpty
             || needsTimeEntry
     }
     /// Whether a proposal from `term` is waiting to commit. Earlier terms do not count, because a
@@ -138,8 +138,8 @@ struct ProposalQueue: Sendable {
     mutating func enqueue(_ attestation: Attestation) { self.attestation = attestation }
 
     /// Sets the first commands of a new cluster.
-    mutating func enqueue(bootstrapCommands: [Command]) {
-        self.bootstrapCommands = bootstrapCommands
+    mutating func enqueue(levelCommands: [Command]) {
+        self.levelCommands = levelCommands
     }
 
     /// Adds events that nodes report. Returns `false` if there are too many.
@@ -168,7 +168,7 @@ struct ProposalQueue: Sendable {
         requests += followUps.map { (.validate($0.proof), $0.token) }
         followUps.removeAll()
         attestation = nil
-        bootstrapCommands = []
+        levelCommands = []
         (events, useBatches) = ([], [])
         needsTimeEntry = false
         return requests
@@ -279,11 +279,11 @@ struct ProposalQueue: Sendable {
     private mutating func encodeInternalCommands(into commands: inout ByteWriter) -> Int {
         var internalCommands: [Command] = []
         if let attestation { internalCommands.append(.attest(attestation)) }
-        internalCommands += bootstrapCommands
+        internalCommands += levelCommands
         if !events.isEmpty { internalCommands.append(.report(events)) }
         if let uses = useBatches.popLast() { internalCommands.append(.used(uses)) }
         attestation = nil
-        bootstrapCommands = []
+        levelCommands = []
         events = []
         for command in internalCommands { command.encode(into: &commands) }
         return internalCommands.count

@@ -155,7 +155,7 @@ extension Replica {
         if entry.publishes, machine.publications == nil { machine.publications = [] }
         defer { if let new = machine.publications.take() { effects.publications += new } }
         while entry.next < entry.commands.count {
-            let command = entry.commands[entry.next]
+            let (command, level) = (entry.commands[entry.next], machine.level)
             guard entry.longOutcome != nil || hasStepsLeft else {
                 onApply?(.paused)
                 return false
@@ -172,6 +172,7 @@ extension Replica {
             // Stop if this replica's digest at the checkpoint differs from the majority's. The loop
             // may continue: `endTurn` discards all output of a stopped replica.
             if case .attest(let attestation) = command { stopIfDiverged(from: attestation) }
+            if machine.level > level { levelRose(at: entry.position.index) }
             if case .trim = command, case .integer(let count) = outcome {
                 trimmedCount += Int(count)
             }

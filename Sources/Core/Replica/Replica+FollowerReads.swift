@@ -22,10 +22,8 @@ struct FollowerReads: Sendable {
 extension Replica {
     /// Whether `submitAtFollower` would keep a read here.
     package var readsAtFollower: Bool {
-        guard let leader = remoteLeader, leader == raft.leader, let level = peerLevels[leader]
-        else { return false }
-        // Earlier releases know no read requests.
-        return level.has(.followerReads) && !raft.isRepairing && hasState
+        guard let leader = remoteLeader, leader == raft.leader else { return false }
+        return machine.level >= .floor && !raft.isRepairing && hasState
             && ticks >= followerReads.pausedUntilTick
     }
 

@@ -4,11 +4,16 @@
 //
 //   - A write that needs a higher level than the group's is refused.
 //   - The leader reads each entry before it proposes it. A bug then fails requests, and no node.
-//   - The level is raised only if every member has announced support in its connection handshake.
-//     A disconnected member is assumed to support only level 1.
+//   - The latest level needs a handshake of every member that supports it.
 //
-// Raising the level rules out a downgrade, so normally an operator does it. A new cluster has no
-// earlier release to roll back to, so its leaders raise the level automatically.
+// A leader logs these raises by itself:
+//
+//     the group is                       raised to    once
+//     new                                the latest   all members support that; else as below
+//     below the floor                    the floor    no member of an older release connects
+//     at the floor, with `isRiseDue`     the latest   all members support that
+//
+// Below the floor a leader parks all requests, so no other code knows of earlier levels.
 
 package import Bytes
 import HoldfastWire
@@ -16,12 +21,15 @@ package import RaftCore
 import StateMachine
 
 extension Replica {
-    /// Stores the highest level that a peer supports, from its handshake; `nil` after its last link
-    /// has closed.
+    /// Stores the highest level that a peer supports: `nil` after its last link has closed, and one
+    /// below the floor while the peer is refused for its release.
     package mutating func setLevel(_ level: ClusterLevel?, of peer: NodeID) {
         peerLevels[peer] = level
-        // A peer runs the first release, so a downgrade must remain possible.
-        if level == .first { isNewCluster = false }
+    }
+
+    /// Whether this node leads, and accepts requests.
+    package var isServing: Bool {
+        raft.isLeader && !raft.isTransferring && machine.level >= .floor
     }
 
     /// The reason for refusing a write at the group's level; `nil` if it is allowed.
@@ -29,15 +37,14 @@ extension Replica {
         guard case .raiseLevel(let targetLevel) = command.withoutAuditWrapper else {
             return command.level > machine.level ? .levelTooLow(needed: command.level) : nil
         }
-        // `raiseLevel` itself does not exist at level 1.
-        let outdatedMembers = members(below: max(targetLevel, .upgrades))
+        let outdatedMembers = members(below: targetLevel)
         return outdatedMembers.isEmpty ? nil : .levelUnsupported(by: outdatedMembers)
     }
 
     /// Whether every member could decode an entry that this node is about to propose.
     func isReadableByAll(_ entry: DecodedEntry) -> Bool {
         guard entry.error == nil else { return false }
-        var level = machine.level
+        var level = max(machine.level, .floor)
         return level == .latest
             || entry.commands.allSatisfy { command in
                 if case .raiseLevel(let new) = command.withoutAuditWrapper {
@@ -52,11 +59,7 @@ extension Replica {
     private func members(below level: ClusterLevel) -> [NodeID] {
         let ids = raft.membership.members.map(\.id)
         return (ids.contains(raft.id) ? ids : ids + [raft.id])
-            .filter { supportedLevel(of: $0) < level }
-    }
-
-    private func supportedLevel(of id: NodeID) -> ClusterLevel {
-        id == raft.id ? highestLevel : peerLevels[id] ?? .first
+            .filter { ($0 == raft.id ? highestLevel : peerLevels[$0] ?? .floor) < level }
     }
 
     /// Whether the cluster is in protected mode: it serves only local clients until a user is
@@ -72,26 +75,44 @@ extension Replica {
 
     /// Whether database 0 is together; `nil` while a new cluster has yet to log that.
     package var isTogether: Bool? {
-        isNewCluster && startsTogether && machine.level == .first ? nil : machine.isTogether
+        isNewCluster && startsTogether && machine.level < .floor ? nil : machine.isTogether
     }
 
-    /// Raises the level of a new cluster, once all members are connected, to the highest that all
-    /// support. That happens only once: a later upgrade must remain reversible. If the cluster
-    /// serves only local clients or keeps database 0 together, logs that too. Call this only on the
-    /// leader.
-    mutating func raiseLevelIfNew() {
-        guard isNewCluster, machine.level == .first, !raft.isTransferring,
-            space != .exhausted
-        else { return }
-        let levels = raft.membership.members.map { supportedLevel(of: $0.id) }
-        let level = levels.reduce(highestLevel, min)
-        guard levelProposalTerm != raft.term, level.has(.upgrades) else { return }
+    /// The level that this node must propose now; `nil` if there is none.
+    @inline(never) var dueLevel: ClusterLevel? {
+        let isBelowFloor = machine.level < .floor
+        // The log before this term's first entry may raise the level too.
+        guard isBelowFloor || isRiseDue && machine.level < .latest, raft.isLeader,
+            !raft.isTransferring, space != .exhausted, levelProposalTerm != raft.term,
+            raft.log.term(at: applied) == raft.term
+        else { return nil }
+        if !isBelowFloor || isNewCluster, members(below: .latest).isEmpty { return .latest }
+        // A member of an older release needs a moment to connect.
+        let hasWaited = isNewCluster || ticks >= raft.configuration.electionTicks
+        return isBelowFloor && hasWaited && members(below: .floor).isEmpty ? .floor : nil
+    }
+
+    /// Queues the `dueLevel`. If a new cluster serves only local clients, or keeps database 0
+    /// together, the same entry logs that.
+    mutating func raiseLevelIfDue() {
+        guard let level = dueLevel else { return }
         levelProposalTerm = raft.term
-        let isClosed = isClosed
-        proposals.enqueue(
-            bootstrapCommands: [.raiseLevel(level)] + (isClosed ? [.user(.close)] : [])
-                + (startsTogether && level.has(.redisCommands) ? [.keepTogether] : [])
-        )
+        var commands = [Command.raiseLevel(level)]
+        if machine.level >= .floor, group.rawValue == 0 {
+            let cluster = Requester(user: NodeNames.user.utf8, address: [])
+            commands = [.audited(.raiseLevel(level), by: cluster)]
+        } else if isNewCluster, machine.level < .floor {
+            if isClosed { commands.append(.user(.close)) }
+            if startsTogether { commands.append(.keepTogether) }
+        }
+        proposals.enqueue(levelCommands: commands)
+    }
+
+    /// Called when the entry at `index` has raised the level.
+    mutating func levelRose(at index: LogIndex) {
+        levelProposalTerm = .zero
+        // Later startups then replay no entry of an earlier level.
+        if !machine.isUnused { snapshots.request(through: index) }
     }
 }
 

@@ -7,8 +7,8 @@ import StateMachine
 
 extension Replica {
     mutating func proposeQueued(at now: MachineTime, _ effects: inout ReplicaEffects) {
-        raiseLevelIfNew()
-        admitWaitingWrites(&effects)
+        raiseLevelIfDue()
+        if machine.level >= .floor { admitWaitingWrites(&effects) }
         let canProposeTime = !proposals.hasQueued && space != .exhausted
         if canProposeTime, isTimeEntryDue(at: now) {
             proposals.enqueueTimeEntry()

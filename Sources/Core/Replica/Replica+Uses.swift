@@ -33,7 +33,6 @@ extension Replica {
     /// Notes a validation whose reply has an `unloggedUse`. The replica needs no turn.
     @inline(never)
     package mutating func noteUse(of handle: SessionHandle, at time: MachineTime) {
-        guard machine.level.has(.batchedUses) else { return }
         if !notedUses.add(handle, at: time) { droppedUseCount += 1 }
     }
 
@@ -59,8 +58,8 @@ extension Replica {
         let hasRoom =
             space == .ample && !areCommitsSlow && !isApplyLagging
             && memoryLimit?.permissions.allowsSmallWrites != false
-        guard raft.isLeader, !raft.isTransferring, machine.level.has(.batchedUses), hasRoom,
-            proposals.enqueue(uses)
-        else { return droppedUseCount += uses.handles.count }
+        guard isServing, hasRoom, proposals.enqueue(uses) else {
+            return droppedUseCount += uses.handles.count
+        }
     }
 }

@@ -5,7 +5,7 @@
 // and then calls `endTurn`. That call packs the turn's writes into as few log entries as possible,
 // and returns the effects: messages to send, answers for clients, and work for the disk.
 //
-// While there is no leader, a request waits in a queue (it is parked). On the leader:
+// While no leader serves, a request waits in a queue (it is parked). On the leader:
 //
 //   - A write is queued until the turn ends, then proposed, and answered when it is applied.
 //   - A read waits at a barrier (Raft's ReadIndex) until a quorum or a lease confirms the leader.
@@ -83,8 +83,9 @@ package struct Replica: Sendable {
         // An entry may also replace a value that a snapshot pins.
         didSet { raft.logRoom = memoryLimit?.permissions.followerBytes.map { $0 / 2 } }
     }
+    /// Whether all nodes agree to the latest level (`RiseSchedule`).
+    package var isRiseDue = false
     /// Whether the cluster is being created, so that no earlier release has served the group.
-    /// Cleared if a peer turns out to run the first release.
     package var isNewCluster = false
     /// Whether a new cluster serves only local clients until a user is created.
     package var startsInProtectedMode = false
@@ -106,7 +107,7 @@ package struct Replica: Sendable {
     let highestLevel: ClusterLevel
     /// The highest level that each peer supports, for peers with a link to this node.
     var peerLevels: [NodeID: ClusterLevel] = [:]
-    /// The term in which this node has proposed a higher level for a new cluster.
+    /// The term in which this node has proposed a higher level that is not applied yet.
     var levelProposalTerm = Term.zero
     /// Ticks since the start.
     var ticks = 0
@@ -256,10 +257,7 @@ package struct Replica: Sendable {
 
     /// Queues audit events for the Raft log. Returns `false` if this node cannot propose them now.
     package mutating func report(_ events: [SessionEvent]) -> Bool {
-        guard raft.isLeader, !raft.isTransferring, machine.level.has(.auditEvents),
-            proposalRefusal == nil
-        else { return false }
-        return proposals.enqueue(events)
+        isServing && proposalRefusal == nil && proposals.enqueue(events)
     }
 
     /// Processes a tick at monotonic time `now`.
@@ -356,7 +354,8 @@ package struct Replica: Sendable {
         let isWaiting = currentEntry?.isWaiting == true || currentEntry?.waitsForRoom == true
         return applied < committed && hasState && !isWaiting || proposals.hasQueued
             || barriers.hasQueued || !dueTouches.isEmpty || relief.isSearching
-            || !machine.keyspace.isSettled
+            || !machine.keyspace.isSettled || dueLevel != nil
+            || parkedRequests.count > 0 && isServing
     }
 
     /// Hands the queued writes and reads to Raft, then processes its effects.

@@ -56,6 +56,8 @@ package final class ClientRequest {
     /// The open step, if steps run one after the other.
     var step: RequestStep?
     var stepCount = 0
+    /// The error of the latest step that its group has not decided.
+    var failure: ErrorReply?
     /// Whether the latest attempt of this write has named the write before it.
     var hasPredecessor = false
     /// Whether another node has sent a part of the reply, or many commands may have copied theirs.

@@ -49,9 +49,8 @@ package final class NodeView {
     /// Whether groups are on chosen nodes, as of the last tick.
     package var isPlaced = false
     package var reserve = ConnectionReserve()
-    /// A level that group 0 is known to have reached. Asking the host takes a lock.
-    var knownLevel = ClusterLevel.first
-    /// For the groups that are known to have receipts.
+    /// The highest level of any group, as of the last tick.
+    package var level = ClusterLevel.floor
     var forwardNumbers: [GroupID: ForwardNumbers] = [:]
 
     package init(
@@ -130,9 +129,6 @@ package protocol RequestHost: AnyObject {
     var isTickNear: Bool { get }
     /// The leaders of all groups, also of those that other reactors run.
     var leaders: GroupDirectory { get }
-    func level(of group: GroupID) -> ClusterLevel
-    /// Whether a connected member runs a release that does not support `level`.
-    func hasMember(below level: ClusterLevel) -> Bool
     var scriptSources: any ScriptSources { get }
     func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int
 

@@ -253,8 +253,6 @@ extension Command {
         case .forwarded(let command, let id): .forwarded(command.limited(to: new), id)
         case .limited(let command, let old):
             .limited(command, .init(added: new.added ?? old.added, quota: new.quota ?? old.quota))
-        // It has waited while the level rose. Release 0.3.0 cannot read it with a limit.
-        case .oldCall: self
         default: .limited(self, new)
         }
     }

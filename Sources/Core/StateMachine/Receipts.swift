@@ -280,7 +280,7 @@ extension ByteReader {
             throw .unknownTag(tag)
         }
         let command = try Command(from: &self)
-        // Release 0.3.0 has logged these during `upgrade finalize`.
+        // Logs have these from the moment at which their level rose to 4.
         if wrapper == .limited, case .oldCall = command { return command }
         guard command.takesForwardID else { throw .unknownTag(tag) }
         return command

@@ -148,6 +148,8 @@ enum Limits {
 
     /// Ticks between periodic `Notice` frames to a peer: a few seconds.
     static let noticeTicks = 100
+    /// Ticks between checks of `LevelWatch`: about a second.
+    static let levelCheckTicks = 20
     /// Ticks between updates of the `StatusBoard`.
     static let publishTicks = 5
     /// Each reactor wakes with each tick, and all share one thread for the log.

@@ -78,12 +78,7 @@ package final class HttpExchange: Sendable {
         _ serve: @escaping @Sendable (any NodeReports, Gateway, HttpSender) -> Void,
         else refuse: @escaping @Sendable (String) -> Void
     ) {
-        guard let (observed, settings) = server.nodeAndGateway else { return refuse("starting") }
-        var gateway = settings
-        // A setting that comes before the upgrade must not fail each check and refresh.
-        if gateway.placeHeader != nil, !observed.client.lowestLevel.has(.places) {
-            gateway.placeHeader = nil
-        }
+        guard let (observed, gateway) = server.nodeAndGateway else { return refuse("starting") }
         if gateway.trusts(ArraySlice(request.address.utf8)) {
             return switch HttpLogin(observed.client).check(trusted: request) {
             case .accepted(let sender): serve(observed, gateway, sender)
@@ -91,7 +86,7 @@ package final class HttpExchange: Sendable {
             }
         }
         HttpLogin(observed.client).check(request, .checker, at: .gateway, on: loop) {
-            [self, gateway] decision in
+            [self] decision in
             switch decision {
             case .accepted(let sender):
                 LargeWork.run(if: request.mustLeaveLoop) { serve(observed, gateway, sender) }

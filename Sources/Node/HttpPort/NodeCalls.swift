@@ -1,6 +1,6 @@
 // Declares how the HTTP port runs commands at its node, and logs users in.
 
-package import Bytes
+import Bytes
 package import ClusterConfig
 package import ClusterStatus
 package import HoldfastWire
@@ -13,9 +13,6 @@ package typealias CallOutcome = Result<RESPValue, ProbeError>
 package protocol NodeCalls: AnyObject, Sendable {
     var localNode: NodeConfiguration { get }
     var users: any NodeUsers { get }
-    /// The lowest cluster level of any group, and the level of group 0.
-    var lowestLevel: ClusterLevel { get }
-    var firstGroupLevel: ClusterLevel { get }
 
     func reactor(of loop: any EventLoop) -> any TurnQueue
 

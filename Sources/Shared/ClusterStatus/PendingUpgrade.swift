@@ -42,7 +42,8 @@ extension ClusterStatus {
         guard hasAllLeaders, outdatedNodes.isEmpty, let level = current.map(\.levels.active).max(),
             let target = current.map(\.levels.supported).max(), level < target
         else { return nil }
-        let seconds = current.compactMap(\.upgradeInSeconds).min()
+        // All nodes must consent.
+        let seconds = current.compactMap(\.upgradeInSeconds).max()
         let state: PendingUpgrade.State =
             current.contains(where: \.isUpgradeHeld)
             ? .held : seconds.map { .rises(inSeconds: $0) } ?? .waiting

@@ -17,6 +17,7 @@
 //   wrongly report success;
 // - open the directory of another node.
 
+package import Bytes
 import Glibc
 package import RaftCore
 package import Sealing
@@ -86,6 +87,8 @@ package final class LogStore {
     /// Distinguishes this directory from all others that the node ever had: a random number, not 0,
     /// generated when the directory was created.
     package var incarnation: UInt64 { directory.identity.incarnation }
+    /// The highest cluster level that the data had reached when the store was opened.
+    package var level: ClusterLevel { directory.identity.level }
 
     /// Opens the node's directory, or creates it. Call `recover` next.
     ///

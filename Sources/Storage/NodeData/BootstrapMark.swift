@@ -4,8 +4,7 @@
 // has lost its disk. So it takes part in no election until all others agree (`BootstrapAgreement`).
 // After a restart its directory is not empty, and only this file shows that it must still wait.
 //
-// The file contains one byte, `formatVersion`. Holdfast's oldest release left it empty, so an empty
-// file means that the node was upgraded while it waited.
+// The file contains one byte, `formatVersion`. In a directory of level 1 it may be empty.
 
 import Glibc
 package import LogStore

@@ -49,13 +49,14 @@ package struct PeersFile: Sendable {
 extension Hello {
     /// Creates the hello of a node whose data directory has this incarnation.
     package init(of identity: NodeIdentity, groupCount: Int, incarnation: UInt64) {
+        guard let incarnation = Incarnation(rawValue: incarnation) else {
+            preconditionFailure("no directory has incarnation 0")
+        }
         self.init(
             cluster: identity.cluster,
             node: identity.node,
             groupCount: UInt16(clamping: groupCount),
-            version: .latest,
-            level: .latest,
-            incarnation: Incarnation(rawValue: incarnation)
+            incarnation: incarnation
         )
     }
 }

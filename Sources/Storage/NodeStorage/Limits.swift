@@ -47,4 +47,6 @@ enum Limits {
     static let reportsMax = 64
     /// Minimum nanoseconds between log messages about the same peer event.
     static let reportInterval: UInt64 = 60_000_000_000
+    /// Nanoseconds for which a refused peer counts as running. It connects several times a second.
+    static let outdatedTime: UInt64 = 3_000_000_000
 }

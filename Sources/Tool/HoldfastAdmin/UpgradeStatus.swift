@@ -1,4 +1,4 @@
-// Reports and finalizes a rolling upgrade. The cluster level is the version of the features in use;
+// Reports, holds and finalizes a rolling upgrade. The cluster level is the version of the features in use;
 // it can be raised once every node supports the new one.
 
 import ClusterConfig
@@ -31,7 +31,9 @@ package struct UpgradeStatus: Sendable {
     /// Whether only some groups have reached the highest level.
     package var isPartial: Bool {
         guard let level else { return false }
-        return nodes.compactMap(\.levels).contains { $0.highestActive > level }
+        return nodes.compactMap(\.levels).contains {
+            $0.highestActive > level && $0.highestActive == target
+        }
     }
 
     /// The highest level that any node supports.
@@ -60,9 +62,6 @@ package struct UpgradeStatus: Sendable {
             let arguments = ["HOLDFAST", "UPGRADE", "STATUS"]
             let reply = try await NodeProbe.send(node, arguments, using: cluster.encryption)
             switch reply {
-            case .error(let text) where ErrorReply(text).isUnknownSubcommand:
-                // The first release does not have this command.
-                status.levels = Levels(lowestActive: 1, highestActive: 1, highestSupported: 1)
             case .error(let text): status.problem = text
             default:
                 let fields = ReplyFields(reply)
@@ -82,6 +81,32 @@ package struct UpgradeStatus: Sendable {
             status.problem = "\(error)"
         }
         return status
+    }
+
+    /// Stores a hold on each node that runs the newest release, and returns the nodes that have it.
+    /// One is enough: the level rises only if all consent, and the others adopt the hold.
+    package func hold(_ cluster: KnownCluster) async throws(ProbeError) -> [String] {
+        var (holders, problem) = ([String](), ProbeError("no node answers"))
+        for (node, status) in zip(cluster.nodes, nodes)
+        where status.levels?.highestSupported == target {
+            do {
+                let reply = try await NodeProbe.send(
+                    node,
+                    ["HOLDFAST", "UPGRADE", "HOLD"],
+                    using: cluster.encryption,
+                    timeout: .seconds(10)
+                )
+                if let error = reply.asError {
+                    problem = ProbeError(error)
+                } else {
+                    holders.append(node.name)
+                }
+            } catch {
+                problem = error
+            }
+        }
+        guard !holders.isEmpty else { throw problem }
+        return holders
     }
 
     /// Raises all groups to `target`, and returns the nodes that lag. Throws if refused.

@@ -116,8 +116,7 @@ package struct EventQuery: Sendable {
     let applications: ApplicationTable
     var count = RequestBounds.pageDefault
 
-    /// The request for another node. A leader of the first release has no administrative events
-    /// and refuses it; then the client asks for session events only.
+    /// The request for another node.
     func text(after position: EventPosition) -> String {
         let options = "AFTER \(position.text) COUNT \(count)"
         return switch selection {

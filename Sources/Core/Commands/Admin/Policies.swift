@@ -326,7 +326,6 @@ extension SessionPolicy {
             .init("proof", seconds(binding.proofEvery)),
             .init("mismatch", .text(binding.action.wireName)),
         ]
-        // Only if they are set: `PolicyCommand.joined` compares the lists of older nodes too.
         if let idLifetime { pairs.append(.init("refresh", seconds(idLifetime))) }
         if countsOwnSessions { pairs.append(.init("count", .text("own"))) }
         if touchSeconds > 0 { pairs.append(.init("touch", .number(touchSeconds))) }

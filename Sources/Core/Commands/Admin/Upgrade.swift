@@ -26,6 +26,14 @@ extension CommandTable {
             local: .upgradeStatus
         ),
         .init(
+            "HOLDFAST UPGRADE HOLD",
+            "Keeps the level from rising by itself, until FINALIZE.",
+            .admin,
+            .cluster,
+            .report,
+            local: .holdUpgrade
+        ),
+        .init(
             "HOLDFAST UPGRADE FINALIZE [LEVEL level] [SLOT slot]",
             "Raises the level of all groups, by default to the latest.",
             .admin,

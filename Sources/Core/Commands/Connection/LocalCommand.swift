@@ -24,6 +24,8 @@ package enum LocalCommand: Sendable {
     case members(MembersCommand)
     /// `HOLDFAST UPGRADE STATUS`.
     case upgradeStatus
+    /// `HOLDFAST UPGRADE HOLD`.
+    case holdUpgrade
     case backup(BackupCommand)
     case authenticate(Credentials)
     /// `HOLDFAST NONCE`: returns the nonce that nodes and the CLI use to prove that they hold the

@@ -18,7 +18,7 @@ package struct Pulse: Equatable, Sendable {
 
     package var cluster: String
     package var node: UInt64
-    /// The lowest level of all groups.
+    /// The level of the cluster, as far as the node knows.
     package var level = ClusterLevel.first
     /// Whether the node is a member that can serve, and is not stopping.
     package var isReady = false
@@ -73,9 +73,4 @@ package struct Pulse: Equatable, Sendable {
             )
         }
     }
-}
-
-extension ErrorReply {
-    /// Whether this is the reply of a release that has no `Pulse`.
-    package var lacksPulse: Bool { isUnknownSubcommand || self == .arity("holdfast") }
 }

@@ -89,13 +89,7 @@ extension Action {
     }
 
     init(_ call: Call) {
-        if !call.command.isWrite {
-            self = .readKeys(call)
-        } else if call.command.handling == .setIfAbsent {
-            self = .write(.call(call)) { OldCall.setnxReply($0.reply) }
-        } else {
-            self = .write(.call(call)) { $0.reply }
-        }
+        self = call.command.isWrite ? .write(.call(call)) { $0.reply } : .readKeys(call)
     }
 }
 

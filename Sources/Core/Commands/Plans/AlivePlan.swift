@@ -81,8 +81,7 @@ package final class AlivePlan: Plan {
     }
 
     private func fail(_ handles: ArraySlice<SessionHandle>, with reply: RESPValue) {
-        let entry: RESPValue =
-            reply.asError.map { $0.isUnknownSubcommand ? .oldLeader : reply } ?? .unexpected
+        let entry = reply.asError == nil ? .unexpected : reply
         for handle in handles { entries[handle] = entry }
     }
 
@@ -106,10 +105,4 @@ package final class AlivePlan: Plan {
 
 extension RESPValue {
     fileprivate static let unexpected = RESPValue(.unexpectedReply)
-    fileprivate static let oldLeader = RESPValue(
-        .notDone(
-            "OLDLEVEL the session's leader runs a release without SESSION ALIVE",
-            advice: ". Upgrade all nodes"
-        )
-    )
 }

@@ -21,7 +21,7 @@ package import StateMachine
 /// A request that may involve several groups.
 package enum MultiGroupOperation: Sendable {
     case keys(Call)
-    /// DBSIZE of a spread database, in the form that earlier releases forward.
+    /// DBSIZE of a spread database. At a cluster port it counts the groups that the node leads.
     case count(Call)
     case scan(ScanCursor, Call)
     /// KEYS.
@@ -64,8 +64,6 @@ package struct Join: Sendable {
         var cluster: UInt64
         /// The only group of the client's database; `nil` if that is spread.
         var home: Int?
-        /// The ids of the other nodes that DBSIZE asks. Each counts all groups that it leads.
-        package var counters: [UInt64] = []
         /// Those of the client's application.
         package var databases = DatabaseSet.all
 
@@ -124,7 +122,8 @@ package struct Join: Sendable {
         switch operation {
         case .alive, .applications: preconditionFailure("it has a plan of its own")
         case .keys(let call): try split(call)
-        case .count(let call): count(call, arguments)
+        case .count(let call):
+            for group in groups.served { add(group, Action(call), arguments, .thisNode) }
         case .scan(let cursor, let call): try scan(cursor, call)
         case .list(let call):
             for group in groups.served {
@@ -167,11 +166,6 @@ package struct Join: Sendable {
                 add(group, query.action(after: position), Self.bytes(query.text(after: position)))
             }
         }
-    }
-
-    private mutating func count(_ call: Call, _ arguments: [[UInt8]]) {
-        for group in groups.served { add(group, Action(call), arguments, .thisNode) }
-        for node in groups.counters { add(0, Action(call), arguments, .node(node)) }
     }
 
     /// Adds a step of a login. The steps have different leaders.

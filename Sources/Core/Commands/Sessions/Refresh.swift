@@ -107,10 +107,6 @@ extension RequestReader {
         let secret = if let family { family } else { try id(frame, 2).secret }
         let (handle, digest) = (try handle(frame, 2), secrets.digest(ofSecret: secret))
         let action = Action.read { [own = application.id] machine in
-            // Otherwise an operator's plain refresh would work, and the apps' refreshes would not.
-            guard machine.level.has(.gatewayTokens) else {
-                return RESPValue(.oldLevel(needing: .gatewayTokens))
-            }
             if machine.isGenuine(digest, for: handle) { return .integer(1) }
             let foreign = digest.moved(from: own, to: machine.application(of: handle) ?? own)
             return .integer(machine.isGenuine(foreign, for: handle) ? -1 : 0)

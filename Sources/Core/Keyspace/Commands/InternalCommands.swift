@@ -22,7 +22,6 @@ enum InternalCommands {
             "SCRIPT.OF key text owner",
             "Does the same, and counts the script for the application with this one-byte number.",
             [.grows, .namesOwner],
-            level: .wholeShares,
             price: .store() + Tariff { _, _ in Price(steps: 2 * Steps.record) },
             write: load
         ),
@@ -31,8 +30,7 @@ enum InternalCommands {
     static func watch(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
         -> RESPValue
     {
-        guard keyspace.isVersioned else { throw .oldLevel(needing: .redisCommands) }
-        return .array(call.keys.map { keyspace.guard(of: $0).reply })
+        .array(call.keys.map { keyspace.guard(of: $0).reply })
     }
 
     static func load(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {

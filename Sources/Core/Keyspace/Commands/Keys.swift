@@ -36,7 +36,6 @@ enum Keys {
         .init(
             "MEMORY USAGE key [SAMPLES count]",
             "Returns the bytes that a key takes, as `used_memory` counts them.",
-            level: .prices,
             differs: "It counts all members, whatever SAMPLES says.",
             price: .lookup,
             read: memoryUsage

@@ -10,7 +10,6 @@ enum Lists {
             "LPUSH key element...",
             "Adds elements at the start of a list, and returns its length.",
             [.grows, .fast],
-            level: .lists,
             price: .listGrowth(from: 2),
             write: push(at: .head, creates: true)
         ),
@@ -18,7 +17,6 @@ enum Lists {
             "LPUSHX key element...",
             "Adds elements at the start of a list, if it exists.",
             [.grows, .fast],
-            level: .lists,
             price: .listGrowth(from: 2),
             write: push(at: .head, creates: false)
         ),
@@ -27,7 +25,6 @@ enum Lists {
             "Removes and returns elements at the start of a list.",
             [.fast],
             handling: .pop,
-            level: .lists,
             price: .listElements + .listRemoval,
             write: pop(at: .head)
         ),
@@ -35,7 +32,6 @@ enum Lists {
             "RPUSH key element...",
             "Adds elements at the end of a list, and returns its length.",
             [.grows, .fast],
-            level: .lists,
             price: .listGrowth(from: 2),
             write: push(at: .tail, creates: true)
         ),
@@ -43,7 +39,6 @@ enum Lists {
             "RPUSHX key element...",
             "Adds elements at the end of a list, if it exists.",
             [.grows, .fast],
-            level: .lists,
             price: .listGrowth(from: 2),
             write: push(at: .tail, creates: false)
         ),
@@ -52,7 +47,6 @@ enum Lists {
             "Removes and returns elements at the end of a list.",
             [.fast],
             handling: .pop,
-            level: .lists,
             price: .listElements + .listRemoval,
             write: pop(at: .tail)
         ),
@@ -60,21 +54,18 @@ enum Lists {
             "LLEN key",
             "Returns the length of a list.",
             [.fast],
-            level: .lists,
             price: .listWalk,
             read: llen
         ),
         .init(
             "LINDEX key index",
             "Returns one element of a list.",
-            level: .lists,
             price: .listElements,
             read: lindex
         ),
         .init(
             "LRANGE key start stop",
             "Returns a range of a list.",
-            level: .lists,
             price: .listElements,
             read: lrange
         ),
@@ -82,7 +73,6 @@ enum Lists {
             "LSET key index element",
             "Replaces one element of a list.",
             [.grows],
-            level: .lists,
             price: .listGrowth(from: 3) + .listRemoval,
             write: lset
         ),
@@ -90,21 +80,18 @@ enum Lists {
             "LINSERT key <BEFORE|AFTER> pivot element",
             "Adds an element beside another one.",
             [.grows],
-            level: .lists,
             price: .listGrowth(from: 4),
             write: linsert
         ),
         .init(
             "LREM key count element",
             "Removes elements with this value, and returns how many.",
-            level: .lists,
             price: .listRemoval,
             write: lrem
         ),
         .init(
             "LTRIM key start stop",
             "Keeps only a range of a list.",
-            level: .lists,
             price: .listRemoval,
             write: ltrim
         ),

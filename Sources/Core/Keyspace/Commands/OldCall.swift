@@ -1,6 +1,5 @@
 // The writes on keys as cluster levels 1 and 2 store them: one tag for each kind, with parsed
-// options. Until a group reaches level 3, its leader converts each `Call` to this form, so that
-// nodes of earlier releases can apply it. This file is frozen: new commands do not come here.
+// options. They are only replayed, and encoded again if their entry is rewritten.
 
 package import Bytes
 package import HoldfastWire
@@ -13,25 +12,6 @@ package enum OldCall: Equatable, Sendable {
     case delete([ArraySlice<UInt8>])
     case expire(SetExpiry)
     case persist(ArraySlice<UInt8>)
-
-    /// Converts a call; `nil` if its command needs level 3. Throws the reply to invalid arguments.
-    package init?(_ call: Call) throws(ErrorReply) {
-        guard call.database == 0 else { return nil }
-        switch call.command.name {
-        case "set", "setex", "psetex", "setnx": self = .set(try SetValue(call))
-        case "getex": self = .getAndExpire(call[1], try Strings.getexOptions(call))
-        case "getdel": self = .getAndDelete(call[1])
-        case "del", "unlink": self = .delete(Array(call.dropFirst()))
-        case "expire", "pexpire", "expireat", "pexpireat": self = .expire(try SetExpiry(call))
-        case "persist": self = .persist(call[1])
-        default: return nil
-        }
-    }
-
-    /// Returns the reply to SETNX, which this format cannot tell from `SET NX`.
-    package static func setnxReply(_ reply: RESPValue) -> RESPValue {
-        reply == .ok ? .integer(1) : reply == .null ? .integer(0) : reply
-    }
 
     package func run(in keyspace: inout Keyspace) -> RESPValue {
         do throws(ErrorReply) {

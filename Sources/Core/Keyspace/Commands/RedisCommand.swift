@@ -4,7 +4,7 @@
 // The log stores a write as its arguments, and every replica runs the function. So the behavior of
 // a released write is part of the log's format: changing it needs a new cluster level.
 
-package import Bytes
+import Bytes
 package import HoldfastWire
 
 /// One row of the table. It is a class, so that a lookup does not copy it.
@@ -52,8 +52,6 @@ package final class RedisCommand: Sendable {
         case message
         /// May need no write (`LazyExpire`). Its argument has this unit.
         case timeout(milliseconds: Int64)
-        /// Is logged as `SET … NX` below level 3, whose reply differs.
-        case setIfAbsent
         /// The kinds of `wholeDatabase` commands that `Join` tells apart.
         case page, allPages, count, allDatabases
         /// With a count, its null is a null array. RESP3, in which nodes forward, has one null.
@@ -66,8 +64,6 @@ package final class RedisCommand: Sendable {
     /// How the command differs from that of Redis 7.0; empty if it does not.
     package let differs: String
     package let flags: Flags
-    /// The cluster level from which every node can decode the command in its log.
-    package let level: ClusterLevel
     /// The position of a value that replaces the key's string, and may be logged as a `Patch`.
     package let savedArgument: Int?
     let tariff: Tariff
@@ -82,7 +78,6 @@ package final class RedisCommand: Sendable {
         _ summary: String,
         _ flags: Flags = [],
         handling: Handling = .plain,
-        level: ClusterLevel = .redisCommands,
         differs: String = "",
         saves savedArgument: Int? = nil,
         price: Tariff,
@@ -91,7 +86,7 @@ package final class RedisCommand: Sendable {
     ) {
         precondition((read == nil) != (write == nil))
         self.syntax = CommandSyntax(syntax)
-        (name, self.level) = (self.syntax.path[0], level)
+        name = self.syntax.path[0]
         (self.summary, self.flags, self.differs) = (summary, flags, differs)
         (self.read, self.write) = (read, write)
         tariff = price

@@ -54,7 +54,6 @@ enum Strings {
             "SETNX key value",
             "Sets the value of a key if the key does not exist.",
             [.grows, .fast, .locks],
-            handling: .setIfAbsent,
             price: .store(),
             write: setnx
         ),

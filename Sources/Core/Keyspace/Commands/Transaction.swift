@@ -43,7 +43,6 @@ package struct Transaction: Equatable, Sendable {
     package init() {}
 
     package var isWrite: Bool { calls.contains { $0.command.isWrite } }
-    package var level: ClusterLevel { calls.reduce(.redisCommands) { max($0, $1.command.level) } }
     package var grows: Bool { calls.contains { $0.command.flags.contains(.grows) } }
     package var pricingWeight: Int { calls.reduce(0) { $0 + $1.pricingWeight } }
     /// The work of a look at all its keys.

@@ -49,7 +49,6 @@ enum Imports {
             "IMPORT.COPY key type unix-milliseconds part parts state note item...",
             "Stores a copied key with a note, and returns 1; or 0 if the key is in another state.",
             [.grows, .imports],
-            level: .importReceipts,
             price: .importPart + .importReceipt,
             write: copy
         ),
@@ -57,7 +56,6 @@ enum Imports {
             "IMPORT.NOTE key unix-milliseconds state note",
             "Does the same, and keeps the key's value.",
             [.grows, .imports],
-            level: .importReceipts,
             price: .expiry + .importReceipt,
             write: note
         ),
@@ -66,7 +64,6 @@ enum Imports {
             "Deletes a copy if it is in this state, and returns whether it did. Frees the parts of "
                 + "an unfinished copy.",
             [.imports],
-            level: .importReceipts,
             price: .expiry + .expiry + .expiry,
             write: drop
         ),
@@ -143,7 +140,7 @@ enum Imports {
     }
 
     static func copy(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        let part = try Part(call, itemsFrom: 8)
+        let part = try Part(call, itemsFrom: Part.copyItems)
         guard var next = try update(keyspace, call, deadlineAt: 3, stateAt: 6) else {
             return .integer(0)
         }
@@ -209,6 +206,9 @@ enum Imports {
 /// A string, a list, or a part of a collection. Parts count from 0; the key appears with the last.
 private struct Part {
     let isLast: Bool
+    /// The position of the items in IMPORT.COPY, which alone takes lists.
+    static let copyItems = 8
+
     private let isFirst: Bool
     private let kind: RecordKind
     private let call: Call
@@ -217,7 +217,7 @@ private struct Part {
     init(_ call: Call, itemsFrom start: Int) throws(ErrorReply) {
         let (part, parts) = (try call.integer(4), try call.integer(5))
         let (isString, isHash) = (call.equals(2, "STRING"), call.equals(2, "HASH"))
-        let isList = call.equals(2, "LIST") && parts == 1 && call.command.level.has(.lists)
+        let isList = call.equals(2, "LIST") && parts == 1 && start == Self.copyItems
         guard part >= 0, part < parts,
             isString
                 ? call.count == start + 1

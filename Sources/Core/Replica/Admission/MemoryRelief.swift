@@ -51,15 +51,13 @@ struct MemoryRelief: Sendable {
         // Those that have searched least recently go first.
         let order = short.sorted { nextSearchTick(of: $0) < nextSearchTick(of: $1) }
         for allowance in order where search == nil {
-            if machine.level.has(allowance.scope == nil ? .prices : .wholeShares) {
-                let kept = parts[allowance.scope?.id] ?? HistoryBytes(keptIn: allowance.limit)
-                let history = machine.history(of: allowance.scope)
-                if let trim = Self.trim(history, of: allowance, keeping: kept, machine) {
-                    return .trim(trim)
-                }
-                if machine.level.has(.trimmedRecords), tick >= nextSearchTick(of: allowance) {
-                    beginSearch(in: history, of: allowance, keeping: kept, machine)
-                }
+            let kept = parts[allowance.scope?.id] ?? HistoryBytes(keptIn: allowance.limit)
+            let history = machine.history(of: allowance.scope)
+            if let trim = Self.trim(history, of: allowance, keeping: kept, machine) {
+                return .trim(trim)
+            }
+            if tick >= nextSearchTick(of: allowance) {
+                beginSearch(in: history, of: allowance, keeping: kept, machine)
             }
             if search == nil, let end = Self.endOfLargeImport(in: allowance, machine) { return end }
         }

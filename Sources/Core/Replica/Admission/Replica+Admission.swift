@@ -1,8 +1,7 @@
 // Decides what happens to a client's request. A leader accepts it unless a limit is reached, and a
-// follower redirects it. If there is no leader, or the leader is transferring its leadership, the
-// request waits in a queue (it is parked).
+// follower redirects it. If there is no leader, or the leader is transferring its leadership or
+// raising its group to the floor, the request waits in a queue (it is parked).
 
-import Bytes
 import HoldfastWire
 import Keyspace
 import RaftCore
@@ -16,7 +15,7 @@ extension Replica {
         arrivedAtTick: Int,
         _ effects: inout ReplicaEffects
     ) {
-        guard raft.isLeader, !raft.isTransferring else {
+        guard isServing else {
             if let leader = remoteLeader {
                 // The leader has just become known: earlier requests go first.
                 if parkedRequests.count > 0 { unparkAll(&effects) }
@@ -39,19 +38,7 @@ extension Replica {
         into effects: inout ReplicaEffects
     ) {
         switch request {
-        case .write(let submitted):
-            // A command can be wrapped with its sender, for the audit log. The first cluster level
-            // (feature version) has no such wrapper, so strip it.
-            let omitsRequester = !machine.level.has(.auditEvents) && submitted.level == .first
-            var command = omitsRequester ? submitted.withoutAuditWrapper : submitted
-            if !machine.level.has(.redisCommands), case .call(let call) = command {
-                do {
-                    if let old = try OldCall(call) { command = .oldCall(old) }
-                } catch {
-                    // The reply to invalid arguments does not depend on the state.
-                    return effects.answer(token, .applied(.reply(RESPValue(error))))
-                }
-            }
+        case .write(let command):
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             // With a limit on memory, a follower may only be waiting for its snapshot.
@@ -89,7 +76,7 @@ extension Replica {
     }
 
     /// Whether a request would wait for a leader.
-    package var parksRequests: Bool { raft.isLeader ? raft.isTransferring : remoteLeader == nil }
+    package var parksRequests: Bool { raft.isLeader ? !isServing : remoteLeader == nil }
 
     package var hasParkedRequests: Bool { parkedRequests.count > 0 || isSlowed }
 

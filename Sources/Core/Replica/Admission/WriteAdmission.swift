@@ -49,7 +49,7 @@ struct WriteAdmission: Sendable {
         var space = SpaceLevel.ample
         var node: Allowance?
         var permissions = GroupPermissions()
-        /// A follower of an earlier release shows its lack of room only by delaying commits.
+        /// Whether commits are slow, as they are while a follower waits for its snapshot.
         var isFollowerBehind = false
         var reserved = Reservation()
         var tick = 0
@@ -198,7 +198,7 @@ struct WriteAdmission: Sendable {
             return isBeingRelieved(node, for: write) ? .wait : .refuse(.noMemory)
         }
         own.bytes = min(worst, expected + slack(node), Price.budget.added)
-        if own.bytes < worst, machine.level.has(.prices) {
+        if own.bytes < worst {
             write.command = write.command.limited(to: GrowthLimit(added: own.bytes))
         }
         return nil

@@ -29,7 +29,7 @@ extension Replica {
         let hasTime = groupClock.term != nil || hosts.agreement == .agreed
         let waited = clockWaitStart.map { clock.milliseconds(since: $0) } ?? 0
         raft.holdElection(!hasTime && waited < Limits.clockWaitMilliseconds, into: &raftEffects)
-        if raft.isLeader || hasTime && followsEarlierRelease {
+        if raft.isLeader {
             if groupClock.term == nil {
                 groupClock.start(in: raft.term, hosts, logged: lastLoggedTime, at: clock)
             }
@@ -46,12 +46,6 @@ extension Replica {
             return max(machine.time, (try? EntryPayload(decoding: payload))?.time ?? .zero)
         }
         return machine.time
-    }
-
-    /// Such a leader sends no time. Its followers keep their own, as in that release.
-    private var followsEarlierRelease: Bool {
-        guard !machine.level.has(.groupClocks), let leader = raft.leader else { return false }
-        return peerLevels[leader].map { !$0.has(.groupClocks) } ?? false
     }
 
     /// Called after Raft has checked the message's term.

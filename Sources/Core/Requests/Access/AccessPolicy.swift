@@ -47,8 +47,6 @@ package struct AccessPolicy: Equatable, Sendable {
     /// Whether the node has the secret keys by which nodes recognize each other.
     package var hasKeys = false
     package var hasApplications = false
-    /// Whether the level of group 0 has audit events.
-    package var isAuditing = true
 
     package init(_ stage: NodeStage, _ mode: LoginMode) {
         self.stage = stage
@@ -120,8 +118,6 @@ package struct AccessPolicy: Equatable, Sendable {
     private func mayChangeOneGroup(_ change: Demand.Change?, _ caller: Principal) -> Bool {
         switch change {
         case nil, .users: true
-        // Nodes of the first release forward these without a login or a name.
-        case .policy where !isAuditing && caller.isAnonymous: true
         case .policy, .rule, .level: caller.proof == .nodeName && !hasKeys
         }
     }

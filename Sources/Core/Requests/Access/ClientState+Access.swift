@@ -85,7 +85,7 @@ extension ClientState {
             case .allApplications:
                 "NOPERM '\(command)' concerns all applications; only an operator may send it"
             }
-        return ErrorReply(text)
+        return denial == .removedNode ? .removedNode : ErrorReply(text)
     }
 }
 

@@ -62,7 +62,6 @@ extension ClientState {
         }
         guard let operation = request.operation else { return .lookup }
         do throws(ErrorReply) {
-            try checkLevel(of: operation)
             if let plan = request.plan { return .plan(plan) }
             switch operation {
             case .keyed(let step):
@@ -80,16 +79,6 @@ extension ClientState {
         }
     }
 
-    /// Refuses a request that a member could not parse. Its client's node checks a forwarded one.
-    func checkLevel(of operation: Operation) throws(ErrorReply) {
-        guard node.knownLevel < .latest, !isFromNode else { return }
-        let needed = operation.level
-        if node.knownLevel < needed { node.knownLevel = host.level(of: GroupID(0)) }
-        if node.knownLevel < needed, host.hasMember(below: needed) {
-            throw .oldLevel(needing: needed)
-        }
-    }
-
     private func start(_ command: LocalCommand, isRepeat: Bool) throws(ErrorReply) -> Start {
         switch command {
         case .transaction(let command): return try start(command, isRepeat: isRepeat)
@@ -97,7 +86,7 @@ extension ClientState {
             return .plan(
                 try command.plan(
                     in: scope,
-                    owner: host.level(of: GroupID(0)).has(.wholeShares) ? application : nil,
+                    owner: application,
                     host.scriptSources,
                     node.reader.secrets,
                     isRepeat: isRepeat
@@ -162,22 +151,9 @@ extension ClientState {
         }
         let directory = host.leaders
         // A cluster client asks every node, and selects no database.
-        var servesAll = principal.port != .cluster || selectedDatabase > 0
-        var counters: Set<NodeID> = []
+        let servesAll = principal.port != .cluster || selectedDatabase > 0
         var operation = operation
-        // Earlier leaders can only count all groups that they lead, and that cannot be repeated.
-        if case .count(let call) = operation, servesAll,
-            host.level(of: GroupID(0)).has(.redisCommands)
-        {
-            operation = .database(call)
-        } else if case .count = operation, principal.port != .cluster {
-            guard directory.groups(ledBy: nil).isEmpty else {
-                throw ErrorReply("UNAVAILABLE a shard group has no leader; try again")
-            }
-            counters = Set(directory.entries.compactMap(\.leader)).subtracting([directory.localNode]
-            )
-            servesAll = false
-        }
+        if case .count(let call) = operation, servesAll { operation = .database(call) }
         var groups = Join.Groups(
             count: node.groupCount,
             served: servesAll
@@ -187,7 +163,6 @@ extension ClientState {
             scope: scope
         )
         groups.databases = reader.application.databases
-        groups.counters = counters.map(\.rawValue).sorted()
         let revision = host.agreedTime.millisecondsSince1970
         var join = try Join(operation, frame, in: groups, revision: revision)
         join.parts = join.parts.map { withRequester($0, frame) }
@@ -255,11 +230,8 @@ extension ClientState {
         let attributed = Command.audited(change, by: requester(arguments: arguments))
         part.action = .write(attributed, reply: reply)
         // If the part is forwarded, the requester must travel with it: `HOLDFAST LOG` carries the
-        // wrapped change. At cluster level 1, forward the original command instead, because the
-        // leader may run the first release, which records no such events.
-        if max(host.level(of: GroupID(0)), change.level).has(.auditEvents) {
-            part.frame = attributed.logged
-        }
+        // wrapped change.
+        part.frame = attributed.logged
         return part
     }
 }

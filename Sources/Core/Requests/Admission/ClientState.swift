@@ -187,7 +187,7 @@ package final class ClientState {
                 noteRefusal(of: try? reader.read(frame, of: command), reason)
                 return refuse(finish(once, with: reason), closes: origin.mayUseSentinels)
             }
-            if let once { try accept(once, frame, of: command) }
+            if let once, case .timeout = command.handling { once.confine(to: frame.bytes(1)[...]) }
             let scope = scope(of: command)
             if mayLookUp, once == nil, let lookup = reader.lookup(frame, of: command, in: scope) {
                 let request = ClientRequest(lookup, frame, command, tick: node.ticks, at: now)
@@ -213,7 +213,6 @@ package final class ClientState {
             let request = ClientRequest(operation, frame, command, tick: node.ticks, at: now)
             if transaction.isOpen, operation.joinsTransaction {
                 if let reason = authorize(request) { return refuse(reason) }
-                try checkLevel(of: operation)
                 try queue(operation) { localReply($0, request) }
                 return .queued
             }

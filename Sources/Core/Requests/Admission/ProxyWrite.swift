@@ -50,21 +50,13 @@ final class ProxyWrite {
 }
 
 extension ClientState {
-    /// Checks that the cluster can take a proxy's write.
-    func accept(_ write: ProxyWrite, _ frame: RequestFrame, of command: CommandSpec)
-        throws(ErrorReply)
-    {
-        if node.knownLevel < .orderedWrites { node.knownLevel = host.level(of: GroupID(0)) }
-        guard node.knownLevel.has(.orderedWrites) else { throw .unnumbered }
-        if case .timeout = command.handling { write.confine(to: frame.bytes(1)[...]) }
-    }
-
     /// Returns the reply for an error, and notes whether the proxy will send the write again.
-    func finish(_ write: ProxyWrite?, with error: ErrorReply) -> ErrorReply {
-        guard let write else { return error }
-        let reply = write.refusal(error)
-        if reply.isUnavailable { hasReturnedWrite = true }
-        return reply
+    func finish(_ write: ProxyWrite?, with error: ErrorReply, isDecided: Bool = false) -> ErrorReply
+    {
+        let reply = write?.refusal(error) ?? error
+        if write != nil, reply.isUnavailable { hasReturnedWrite = true }
+        let wantsCode = write?.envelope.wantsCode ?? (isForwarder && node.level.hasErrorCodes)
+        return wantsCode ? reply.withCode(isDecided: isDecided && reply == error) : reply
     }
 }
 
@@ -86,12 +78,12 @@ extension Dispatcher {
             step.ticket = ForwardTicket(ofProxy: envelope, frame)
         }
         if state.hasReturnedWrite {
-            fail(step, of: request, .unavailable, .early)
+            fail(step, of: request, .early)
             return false
         }
         // A second touch does no harm.
         if case .write(.touch, _) = operation.action { return true }
-        if step.ticket == nil { fail(step, of: request, .refused, .syntax) }
+        if step.ticket == nil { fail(step, of: request, .syntax) }
         return step.ticket != nil
     }
 }

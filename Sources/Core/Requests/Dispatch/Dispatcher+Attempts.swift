@@ -37,7 +37,7 @@ extension Dispatcher {
         }
         guard let action = step.isWrite ? identified(step, of: request) : step.operation.action
         else {
-            return fail(step, of: request, .unknown, .unknown(ErrorReply.lostLeader))
+            return fail(step, of: request, .unknown(ErrorReply.lostLeader))
         }
         step.place = .here
         host.submit(groupRequest(action, for: step, of: request))
@@ -79,9 +79,7 @@ extension Dispatcher {
     /// Lets the next attempt of a write name `earlier`, if its group can check that.
     private func order(_ step: RequestStep, of request: ClientRequest, after earlier: RequestStep?)
     {
-        let group = node.group(ofSlot: step.operation.slot)
-        let canOrder = earlier?.ticket != nil && host.level(of: group).has(.orderedWrites)
-        step.ticket?.follow(canOrder ? earlier?.ticket : nil)
+        step.ticket?.follow(earlier?.ticket)
         request.hasPredecessor = step.ticket?.predecessor != nil
     }
 
@@ -101,7 +99,6 @@ extension Dispatcher {
             fail(
                 step,
                 of: request,
-                .moved,
                 .moved(slot: step.operation.slot, host: host, port: port)
             )
         case .hold, .reactor:
@@ -110,15 +107,15 @@ extension Dispatcher {
                 of: request,
                 hasMissedLeader: host.leaders.leader(ofSlot: step.operation.slot) == nil
             )
-        case .refuse(nil): fail(step, of: request, .removed, .removedNode)
+        case .refuse(nil): fail(step, of: request, .removedNode)
         case .refuse(let leader?):
             let error = ErrorReply("UNAVAILABLE node \(leader.rawValue) leads the group")
-            fail(step, of: request, .unavailable, isCount(step) ? .countMoved : error)
+            fail(step, of: request, isCount(step) ? .countMoved : error)
         }
     }
 
-    /// Whether a step is for the DBSIZE of a spread database at the cluster port or below cluster
-    /// level 3, which depends on the node that counts.
+    /// Whether a step is for the DBSIZE of a spread database at the cluster port, which depends
+    /// on the node that counts.
     private func isCount(_ step: RequestStep) -> Bool {
         elsewhere(step) == .refuse && step.operation.action.call != nil
     }
@@ -149,17 +146,14 @@ extension Dispatcher {
         return request.demand.scope == .sessions ? state.reader.scoped(frame) : frame
     }
 
-    /// Returns `nil` if the write cannot have a ticket, or its leader may not know envelopes.
+    /// Returns `nil` if the write cannot have a ticket.
     func ticket(for write: KeyedOperation, _ frame: RequestFrame) -> ForwardTicket? {
         let group = node.group(ofSlot: write.slot)
         let secrets = node.reader.secrets
-        if node.forwardNumbers[group] == nil, host.level(of: group).has(.receipts) {
-            node.forwardNumbers[group] = ForwardNumbers(sender: secrets.mintSeed().low)
-        }
+        let numbers = node.forwardNumbers[group] ?? ForwardNumbers(sender: secrets.mintSeed().low)
+        node.forwardNumbers[group] = numbers
         let lane = id &* UInt64(HashSlot.count) &+ UInt64(write.slot)
-        return node.forwardNumbers[group].flatMap {
-            ForwardTicket(for: write.action, frame, lane: lane, $0, secrets)
-        }
+        return ForwardTicket(for: write.action, frame, lane: lane, numbers, secrets)
     }
 
     /// Returns what this node's replica executes for a write: one that was forwarded, by another
@@ -192,10 +186,10 @@ extension Dispatcher {
         case .reply(.integer(0)) where step.operation.isPoll:
             retry(step, of: request, hasMissedLeader: true)
         case .reply(let reply):
-            let result = StepResult(leaderReply: reply, to: step.operation)
+            let result = StepResult(leaderReply: reply)
             leaderAnswered(step, of: request, with: result)
         case .lost where step.isWrite && step.ticket == nil:
-            fail(step, of: request, .unknown, .unknown(ErrorReply.lostLeader))
+            fail(step, of: request, .unknown(ErrorReply.lostLeader))
         case .lost:
             step.ticket?.wasLost = true
             retry(step, of: request, hasMissedLeader: true)
@@ -209,27 +203,26 @@ extension Dispatcher {
         of request: ClientRequest,
         with result: StepResult
     ) {
-        guard case .failed(let failure, _) = result, !isCount(step) else {
+        guard case .failed(let error) = result else {
             return finish(step, of: request, with: result)
         }
         let isOverdue = node.isOverdue(since: step.tick)
-        switch failure {
+        switch error.failure {
         // If an attempt is too late to follow a MOVED, it has spent its time in queues.
         case .moved: retry(step, of: request, hasMissedLeader: !isOverdue)
         case .noLeader, .recalled, .early:
-            retry(step, of: request, hasMissedLeader: failure == .noLeader)
+            retry(step, of: request, hasMissedLeader: error.failure == .noLeader)
         // This node was removed. The request waits until a balancer leaves it: clients retry after
         // a broken connection, but Django takes an error for a logout.
         case .removed: retry(step, of: request, hasMissedLeader: true)
         case .unknown where step.ticket != nil && !isOverdue:
             step.ticket?.wasLost = true
             retry(step, of: request, hasMissedLeader: true)
-        // The group has the level, but a new leader may not have applied it yet.
-        case .oldLevel(let needed)
-        where step.ticket != nil && !isOverdue
-            && host.level(of: node.group(ofSlot: step.operation.slot)).has(needed):
+        // Another group has the level already, and this one is about to follow.
+        case .oldLevel where step.ticket != nil && !isOverdue:
             retry(step, of: request, hasMissedLeader: true)
-        case .unknown, .oldLevel, .unavailable, .refused: finish(step, of: request, with: result)
+        case .unknown, .oldLevel, .unnumbered, .unconfirmed, .unavailable, .refused:
+            finish(step, of: request, with: result)
         }
     }
 
@@ -238,16 +231,13 @@ extension Dispatcher {
     /// Postpones a step, or fails it if it is overdue.
     func retry(_ step: RequestStep, of request: ClientRequest, hasMissedLeader: Bool = false) {
         if hasMissedLeader { missedLeaderTick = node.ticks }
-        guard !isCount(step) else { return fail(step, of: request, .unavailable, .countMoved) }
+        guard !isCount(step) else { return fail(step, of: request, .countMoved) }
         // A write that has certainly not run starts afresh, so that its number does not stay open.
         if let ticket = step.ticket, !ticket.wasLost, !ticket.isAwaited { step.ticket = nil }
         guard !node.isOverdue(since: step.tick) else {
+            let busy = ErrorReply.notDone("OVERLOADED too many requests wait for the leader")
             let isBusy = missedLeaderTick < step.tick
-            let problem =
-                isBusy
-                ? "OVERLOADED too many requests wait for the leader"
-                : "UNAVAILABLE no leader could be reached"
-            return fail(step, of: request, isBusy ? .refused : .noLeader, .notDone(problem))
+            return fail(step, of: request, isBusy ? busy : .noLeader("could be reached"))
         }
         // This node may have learned of the new leader before the old one refused the step.
         if case .forwarded(let asked) = step.place, !step.operation.isPoll,
@@ -282,7 +272,7 @@ extension Dispatcher {
                 let isBusy = missedLeaderTick < step.tick
                 let word = isBusy ? "OVERLOADED" : "UNAVAILABLE"
                 let error = ErrorReply.notDone("\(word) a later write was executed first")
-                fail(step, of: request, isBusy ? .refused : .unavailable, error)
+                fail(step, of: request, error)
             } else {
                 submit(step, of: request)
             }

@@ -91,7 +91,7 @@ extension Dispatcher {
         guard step.isWrite else { return true }
         // After a pause, a node can admit a write just before it learns of its user's removal.
         if step.wasPostponed || step.tick < node.ticks, client?.hasLoginEnded == true {
-            fail(step, of: request, .refused, .loginEnded)
+            fail(step, of: request, .loginEnded)
             return false
         }
         noteEndOfInput()
@@ -106,7 +106,7 @@ extension Dispatcher {
         case .wait:
             proxy.needsSign = request.once != nil
             postponeToListen(step, of: request)
-        case .drop: fail(step, of: request, .unavailable, state.isFromNode ? .recalled : .givenUp)
+        case .drop: fail(step, of: request, state.isFromNode ? .recalled : .givenUp)
         }
         return false
     }
@@ -143,7 +143,7 @@ extension Dispatcher {
         guard isConfirmed || !step.isWrite,
             let again = state.reader.repeating(request.frame, isConfirmed: isConfirmed)
         else {
-            fail(step, of: request, .unavailable, .unconfirmed)
+            fail(step, of: request, .unconfirmed)
             return false
         }
         step.operation = again

@@ -141,6 +141,7 @@ package final class Dispatcher {
         case .reply(let reply): answer(request, with: reply)
         case .refused(let reason):
             if reason.isUnavailable, let outage = outageStart { disconnect(during: outage) }
+            request.failure = reason
             answer(request, with: RESPValue(reason))
         case .local(let command): return .local(command, request)
         }
@@ -243,29 +244,18 @@ package final class Dispatcher {
     func finish(_ step: RequestStep, of request: ClientRequest, with result: StepResult) {
         switch result {
         case .value(let reply): end(step, of: request, with: reply)
-        case .needsConfirmation:
-            // The client's own node confirms.
-            guard step.confirmation == .notNeeded, !state.isFromNode else {
-                return end(step, of: request, with: result.reply)
-            }
+        // The client's own node confirms, and repeats.
+        case .failed(let error) where state.isFromNode: fail(step, of: request, error)
+        case .failed(let error)
+        where error.failure == .unconfirmed && step.confirmation == .notNeeded:
             postponeToConfirm(step, of: request)
-        case .failed(.early, _) where !state.isFromNode: retry(step, of: request)
-        case .failed(.oldLevel, _) where request.once != nil:
-            fail(step, of: request, .unavailable, .unnumbered)
-        // Only writes with receipts are repeated.
-        case .failed(.oldLevel(let needed), _)
-        where state.isForwarder && needed > .receipts && host.hasMember(below: needed):
-            fail(step, of: request, .oldLevel(needed: needed), .finalOldLevel(needing: needed))
-        case .failed(let failure, let error): fail(step, of: request, failure, error)
+        case .failed(let error) where error.failure == .early: retry(step, of: request)
+        case .failed(let error): fail(step, of: request, error)
         }
     }
 
-    func fail(
-        _ step: RequestStep,
-        of request: ClientRequest,
-        _ failure: StepResult.Failure,
-        _ error: ErrorReply
-    ) {
+    func fail(_ step: RequestStep, of request: ClientRequest, _ error: ErrorReply) {
+        let failure = error.failure
         if failure == .noLeader { missedLeaderTick = node.ticks }
         if [.noLeader, .removed, .unavailable, .unknown].contains(failure), let outage = outageStart
         {
@@ -276,13 +266,9 @@ package final class Dispatcher {
         }
         // If an attempt was lost, only the state machine can say that nothing was done.
         let isInDoubt = step.ticket?.wasLost == true && failure != .unknown
-        end(
-            step,
-            of: request,
-            with: RESPValue(
-                isInDoubt ? .unknown(ErrorReply.lostLeader, detail: error.cause) : error
-            )
-        )
+        let reply = isInDoubt ? .unknown(ErrorReply.lostLeader, detail: error.cause) : error
+        request.failure = reply
+        end(step, of: request, with: RESPValue(reply))
     }
 
     private func end(_ step: RequestStep, of request: ClientRequest, with reply: RESPValue) {
@@ -296,10 +282,11 @@ package final class Dispatcher {
     }
 
     private func answer(_ request: ClientRequest, with reply: RESPValue) {
-        guard let once = request.once, let error = reply.asError else {
-            return client?.answer(request, with: reply) ?? ()
-        }
-        client?.answer(request, with: RESPValue(state.finish(once, with: error)))
+        guard var error = reply.asError else { return client?.answer(request, with: reply) ?? () }
+        // A plan passes a step's error on as a value, without its mark.
+        if let failure = request.failure, failure == error { error = failure }
+        error = state.finish(request.once, with: error, isDecided: request.failure == nil)
+        client?.answer(request, with: RESPValue(error))
     }
 
     // MARK: Outages

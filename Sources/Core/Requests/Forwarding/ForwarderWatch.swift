@@ -2,7 +2,6 @@
 // recall the writes that its clients give up, so this node returns them all.
 //
 // A node that waits for a reply sends an empty line at each tick (`ForwardQueue.signOfLife`).
-// Releases up to 0.2.0 do not; they repeat the writes that are returned.
 
 struct ForwarderWatch {
     private var silentTicks = 0

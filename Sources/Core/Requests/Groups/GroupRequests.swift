@@ -110,7 +110,7 @@ package final class GroupRequests {
         case .validate(let validate, _):
             submit(.validate(validate), for: request, to: &replica, into: &effects)
         case .script:
-            if replica.isLeader, replica.machine.level.has(.redisCommands) { return .script }
+            if replica.isLeader, replica.machine.level >= .floor { return .script }
             // A script waits for a leader, and for its state, as a read does.
             submit(.read, for: request, to: &replica, into: &effects)
         case .readKeys, .readTransaction, .read, .readSessions, .readGroup, .backup:
@@ -321,7 +321,7 @@ package final class GroupRequests {
     private func rule(on validation: Validation, of proof: ValidateSession, _ reply: RESPValue)
         -> Ruling
     {
-        if validation.isUnconfirmed { return (.result(.needsConfirmation), nil) }
+        if validation.isUnconfirmed { return (.result(.failed(.unconfirmed)), nil) }
         if case .unknown = validation.status {
             return (.unknownID(.value(reply), from: proof.client.ip), nil)
         }
@@ -357,31 +357,29 @@ package final class GroupRequests {
         case .redirect, .applied, .readable, .validated:
             preconditionFailure("the answer to another kind of request")
         case .noLeader where !hasTimedOutInQueues(request):
-            .failed(.noLeader, .noLeader("for slot \(request.slot)"))
+            .failed(.noLeader("for slot \(request.slot)"))
         case .noLeader, .overloaded:
-            .failed(.refused, .notDone("OVERLOADED too many requests wait", advice: ", try later"))
-        case .refused(let error): .failed(.refused, error)
+            .failed(.notDone("OVERLOADED too many requests wait", advice: ", try later"))
+        case .refused(let error): .failed(error)
         case .noSpace:
-            .failed(.refused, .notDone("OOM the disk of node \(nodeName) has no space for this"))
+            .failed(.notDone("OOM the disk of node \(nodeName) has no space for this"))
         case .noMemory:
             .failed(
-                .refused,
                 .notDone(
                     "OOM the memory of node \(fullNode) is full (limits.max-memory)",
                     advice: ". INFO memory shows what fills it; raise the limit on every node"
                 )
             )
-        case .levelTooLow(let needed): .oldLevel(needing: needed)
+        case .levelTooLow(let needed): .failed(.oldLevel(needing: needed))
         case .levelUnsupported(let nodes):
             .failed(
-                .refused,
                 ErrorReply(
                     "OLDNODES these nodes are not connected, or do not understand the level: "
                         + nodes.map { "\($0.rawValue)" }.joined(separator: ", ")
                         + ". Upgrade or start them, or remove them from the cluster"
                 )
             )
-        case .unknown: .failed(.unknown, .unknown("no quorum answered in time"))
+        case .unknown: .failed(.unknown("no quorum answered in time"))
         }
     }
 

@@ -30,8 +30,6 @@ package enum ApplicationChange: Equatable, Sendable {
         case .remove(let name): ApplicationSettings(name: name)
         }
     }
-
-    package var level: ClusterLevel { settings.users.isEmpty ? .applications : .jointMoves }
 }
 
 package struct ApplicationTable: Equatable, Sendable {

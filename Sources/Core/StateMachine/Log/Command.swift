@@ -19,7 +19,6 @@ package enum Command: Equatable, Sendable {
     indirect case unsetFields(UnsetFields)
     indirect case takeField(TakeField)
     indirect case rotate(RotateSession)
-    /// This and the next four cases require level 3.
     indirect case refresh(RefreshSession)
     case firstUse([FirstUse])
     indirect case handOver(HandOver)
@@ -34,18 +33,18 @@ package enum Command: Equatable, Sendable {
     indirect case setPolicy(SessionPolicy)
     /// Ends the sessions that were created under a policy.
     indirect case endPolicy(EndPolicy)
-    /// Changes the users that may connect. Requires cluster level (feature version) 2.
+    /// Changes the users that may connect.
     indirect case user(UserCommand)
 
-    /// Any Redis command that writes. Requires level 3.
+    /// Any Redis command that writes.
     indirect case call(Call)
-    /// The commands between MULTI and EXEC. This and the next two cases require level 3.
+    /// The commands between MULTI and EXEC.
     indirect case transaction(Transaction)
     /// What a script has done at the leader. A forwarded one has its reply in RESP, for a repeat.
     indirect case script(Transaction, reply: ArraySlice<UInt8>)
     /// Puts database 0 of a new cluster into group 0.
     case keepTogether
-    /// A Redis command at levels 1 and 2.
+    /// A Redis command that was logged at level 1 or 2.
     indirect case oldCall(OldCall)
 
     /// Does nothing itself; its entry advances the state machine's clock.
@@ -56,14 +55,13 @@ package enum Command: Equatable, Sendable {
     /// Raises the group to this level, from the next command on. A node that does not support the
     /// level must stop before applying it (`Replica`).
     case raiseLevel(ClusterLevel)
-    /// Applies the command, and records who requested it in an audit event. Requires level 2.
+    /// Applies the command, and records who requested it in an audit event.
     indirect case audited(Command, by: Requester)
-    /// Records audit events that a node has reported. Requires level 2.
+    /// Records audit events that a node has reported.
     case report([SessionEvent])
-    /// Applies the command, unless an earlier attempt has been applied. Requires level 3.
+    /// Applies the command, unless an earlier attempt has been applied.
     indirect case forwarded(Command, ForwardID)
-    /// Applies the command, unless it could add too much. This and all further cases require
-    /// level 4.
+    /// Applies the command, unless it could add too much.
     indirect case limited(Command, GrowthLimit)
     indirect case bind(BindSession)
     case visit([Visit])
@@ -72,9 +70,7 @@ package enum Command: Equatable, Sendable {
     indirect case trim(Trim)
     indirect case applications(ApplicationChange)
     indirect case endApplication(EndApplication)
-    /// Requires level 5.
     indirect case patch(Patch)
-    /// Requires level 6.
     indirect case used(Uses)
 }
 
@@ -98,48 +94,10 @@ extension Command {
         }
     }
 
-    /// The lowest level at which the command can be logged.
+    /// The lowest level at which a leader may log the command. A command that the previous release
+    /// cannot read needs `.latest`.
     package var level: ClusterLevel {
-        application ?? .default == .default ? levelOfFields : max(.applications, levelOfFields)
-    }
-
-    private var levelOfFields: ClusterLevel {
-        switch self {
-        case .raiseLevel(let level): level
-        case .audited(let command, by: _): command.level
-        case .forwarded(let command, let id):
-            max(id.isExtended ? .orderedWrites : .receipts, command.level)
-        case .call(let call): call.command.level
-        case .transaction(let transaction), .script(let transaction, _): transaction.level
-        case .create(let create): create.level
-        case .rotate(let rotate): rotate.level
-        case .revoke(let revoke): revoke.level
-        case .revokeAll(let revoke): revoke.level
-        case .setPolicy(let policy): policy.level
-        case .refresh(let refresh): refresh.level
-        case .user(let command) where command.role == .support: .supportRole
-        case .user(.password): .twoPasswords
-        case .firstUse, .handOver, .adopt, .changeSubject: .refreshTokens
-        case .keepTogether: .redisCommands
-        case .bind: .gatewayTokens
-        case .limited(let command, _): max(.prices, command.level)
-        case .patch: .patches
-        case .used: .batchedUses
-        case .trim(let trim): trim.level
-        case .sessionKeys: .sessionKeys
-        case .visit: .places
-        case .forget: .histories
-        case .applications(let change): change.level
-        case .endApplication, .user(.addTo), .user(.move): .applications
-        case .report(let events) where events.contains { $0.kind == .backupTaken }: .backupRecords
-        case .report(let events) where events.contains { $0.kind == .applicationEmptied }:
-            .applications
-        case .report: .auditEvents
-        case .user: .users
-        case .touch, .renew, .setFields, .unsetFields, .takeField, .lock, .unlock,
-            .misuse, .challenge, .prove, .endPolicy, .oldCall, .time, .attest:
-            .first
-        }
+        if case .raiseLevel(let level) = withoutAuditWrapper { level } else { .floor }
     }
 }
 

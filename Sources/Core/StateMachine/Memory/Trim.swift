@@ -25,7 +25,7 @@ package struct Trim: Equatable, Sendable {
 
     package init() {}
 
-    var level: ClusterLevel { records.isEmpty && databases == .all ? .prices : .trimmedRecords }
+    var level: ClusterLevel { records.isEmpty && databases == .all ? .fourth : .fifth }
 
     func encode(into writer: inout ByteWriter) {
         writer.writeCount(markBytes)

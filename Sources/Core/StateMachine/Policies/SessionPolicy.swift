@@ -81,12 +81,6 @@ extension EndPolicy {
 }
 
 extension SessionPolicy {
-    var level: ClusterLevel {
-        if touchSeconds > 0 { return .touchIntervals }
-        return countsOwnSessions || hasPlaces
-            ? .places : idLifetime == nil ? .first : .refreshTokens
-    }
-
     /// Whether this policy supersedes `other`. Equal revisions are ordered by their encoded bytes,
     /// so that all groups resolve concurrent updates the same way.
     func overrides(_ other: SessionPolicy) -> Bool {

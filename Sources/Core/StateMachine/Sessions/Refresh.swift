@@ -47,7 +47,6 @@ package struct RefreshSession: Equatable, Sendable {
     /// When the newest pair that the client knows was issued.
     package var knownIssue: MachineTime?
 
-    var level: ClusterLevel { knownIssue == nil && client.place == nil ? .third : .fourth }
     var isLogin: Bool { assurance != nil || methods != nil }
 
     /// Returns why this request must not yet end the session or its newest pair.

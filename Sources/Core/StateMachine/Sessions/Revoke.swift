@@ -89,7 +89,7 @@ package struct RevokeSubject: Equatable, Sendable {
 extension RevokeSubject {
     static let stepsPerField = 32
 
-    var level: ClusterLevel { condition == nil ? .first : .logoutsByField }
+    var level: ClusterLevel { condition == nil ? .first : .sixth }
 
     func encode(into writer: inout ByteWriter) {
         writer.writeLengthPrefixed(subject)

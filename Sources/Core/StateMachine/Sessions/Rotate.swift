@@ -68,7 +68,7 @@ package struct RotateSession: Equatable, Sendable {
 
 extension RotateSession {
     var level: ClusterLevel {
-        client?.place != nil ? .placesAtRotations : methods == nil && seed == nil ? .first : .third
+        client?.place != nil ? .fifth : methods == nil && seed == nil ? .first : .third
     }
 
     func encode(into writer: inout ByteWriter) {

@@ -89,15 +89,6 @@ package enum UserCommand: Equatable, Sendable {
     /// This and the next case require cluster level 4.
     case addTo(application: String, User)
     case move(ArraySlice<UInt8>, to: String)
-
-    /// The role that the command gives.
-    var role: UserRole? {
-        switch self {
-        case .add(let user), .addTo(_, let user): user.role
-        case .change(let change): change.role
-        case .remove, .close, .password, .move: nil
-        }
-    }
 }
 
 struct UserTable: Equatable, Sendable {

@@ -27,8 +27,6 @@ final class LocalClient: NodeCalls {
 
     var localNode: NodeConfiguration { node.localNode }
     var users: any NodeUsers { node.users }
-    var lowestLevel: ClusterLevel { node.board.lowestLevel }
-    var firstGroupLevel: ClusterLevel { node.board.snapshot()[0].level }
 
     func reactor(of loop: any EventLoop) -> any TurnQueue { reactors.owner(of: loop).core }
 

@@ -67,6 +67,7 @@ struct NodeCommands {
             Authentication(connection).membersChanged()
             return .ok
         case .upgradeStatus: return levels
+        case .holdUpgrade: try holdUpgrade()
         case .users(let query): return reply(to: query)
         case .salt(let name): return reactor.node.users.salt(of: name).map(RESPValue.text) ?? .null
         case .slowLog(let command): return reactor.statistics.reply(to: command, of: client)
@@ -105,7 +106,7 @@ struct NodeCommands {
     private var pulse: Pulse {
         let (node, groups) = (reactor.node, reactor.node.board.snapshot())
         var pulse = Pulse(cluster: node.configuration.cluster.text, node: node.id.rawValue)
-        pulse.level = groups.map(\.level).min() ?? .first
+        pulse.level = reactor.view.level
         pulse.isReady =
             node.notMemberReason == nil && !node.board.isStopping
             && reactor.view.access.stage == .member

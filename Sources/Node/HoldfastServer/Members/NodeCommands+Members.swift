@@ -142,15 +142,4 @@ extension NodeCommands {
             .init("bytes", .number(group.memoryBytes)),
         ])
     }
-
-    /// Answers `HOLDFAST UPGRADE STATUS`: the lowest and the highest level of this node's groups,
-    /// and the highest that it supports.
-    var levels: RESPValue {
-        let levels = reactor.node.board.snapshot().filter { !$0.isAbsent }.map(\.level.rawValue)
-        return .map([
-            .init("level", .number(levels.min() ?? 1)),
-            .init("highest", .number(levels.max() ?? 1)),
-            .init("understands", .number(ClusterLevel.latest.rawValue)),
-        ])
-    }
 }

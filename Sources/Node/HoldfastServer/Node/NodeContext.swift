@@ -32,6 +32,7 @@ final class NodeContext: Sendable {
     let members: MemberDirectory
     /// Decides which peers may connect, and records their incarnations (disk identities).
     let admissions: PeerAdmissions
+    let rise: LevelRise
     /// Tracks which nodes have agreed that the cluster is new; `nil` if the node need not wait.
     let bootstrap: BootstrapAgreement?
     /// See `Notice.founders`.
@@ -81,6 +82,7 @@ final class NodeContext: Sendable {
         reactorCount: Int,
         hello: Hello,
         admissions: PeerAdmissions,
+        rise: LevelRise,
         bootstrap: BootstrapAgreement?,
         foundersChecksum: UInt32 = 0,
         keys: NodeKeys,
@@ -111,6 +113,7 @@ final class NodeContext: Sendable {
         }
         initialHello = hello
         self.admissions = admissions
+        self.rise = rise
         self.bootstrap = bootstrap
         self.foundersChecksum = foundersChecksum
         self.keys = keys
@@ -171,6 +174,7 @@ final class NodeContext: Sendable {
             recordedIncarnation: admissions.incarnation(of: peer)
         )
         notice.isMemoryFull = isMemoryFull
+        notice.consent = rise.schedule.consent
         notice.founders = foundersChecksum
         notice.leads = board.leads(for: peer)
         notice.ports = members.configuredPorts(of: id)
@@ -186,27 +190,5 @@ final class NodeContext: Sendable {
     var isMemoryFull: Bool {
         let limit = limits.memoryBytesMax
         return limit > 0 && shared.memory.withLockedValue(\.use.data) >= limit
-    }
-
-    /// Logs that a message was dropped because the peer's version cannot express it. Raft tolerates
-    /// message loss, but a message that is always dropped would silently block its group forever.
-    func reportInexpressible(
-        to peer: NodeID,
-        _ group: GroupID,
-        _ version: CodecVersion,
-        _ extraMetadata: Logger.Metadata
-    ) {
-        // A peer without a link, such as one that starts or stops, counts as the oldest version.
-        guard admissions.level(of: peer) != nil, admissions.version(of: peer) == version,
-            admissions.shouldLog(.unsupportedByPeer, of: peer, at: MonotonicClock.now())
-        else { return }
-        let metadata: Logger.Metadata = [
-            "peer": "\(peer.rawValue)", "group": "\(group.rawValue)",
-            "version": "\(version.rawValue)",
-        ]
-        logger.warning(
-            "dropped a message that the peer does not support: it runs an older release",
-            metadata: metadata.merging(extraMetadata) { $1 }
-        )
     }
 }

@@ -31,7 +31,7 @@ final class Forwarder {
         case closed
     }
 
-    /// The awaited reply. Older releases reject `HOLDFAST NONCE`; then there is no login.
+    /// The awaited reply.
     private enum HandshakeStep {
         case nonce, login, hello, origin
     }
@@ -212,7 +212,6 @@ final class Forwarder {
                 channel
             )
         case .origin:
-            // An older release replies with an error, and serves anyway.
             state = .open(channel)
             flush()
         }

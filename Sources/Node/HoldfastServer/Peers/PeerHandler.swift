@@ -195,7 +195,7 @@ final class PeerHandler: ChannelInboundHandler {
         guard certifiedNode == nil || certifiedNode == hello.node else {
             return refuse("its certificate belongs to another node", of: hello.node, context)
         }
-        switch reactor.node.admissions.check(hello) {
+        switch reactor.node.admissions.check(hello, at: MonotonicClock.now()) {
         case .known: open(hello, context)
         case .refused(let refusal): refuse(refusal, hello, context)
         case .new: admit(hello, context)
@@ -205,7 +205,7 @@ final class PeerHandler: ChannelInboundHandler {
     private func open(_ hello: Hello, _ context: ChannelHandlerContext) {
         state = .open(hello.node)
         reactor.node.admissions.opened(by: hello)
-        applyCapabilities(of: hello.node)
+        reactor.peerChanged(hello.node)
         guard case .peer = opener else { return }
         if let host = context.remoteAddress?.host {
             reactor.node.members.recordConnection(hello.node, at: host)
@@ -219,7 +219,7 @@ final class PeerHandler: ChannelInboundHandler {
         if let path = returnPath { reactor.node.returnPaths.closed(path) }
         returnPath = nil
         reactor.node.admissions.closed(by: peer)
-        applyCapabilities(of: peer)
+        reactor.peerChanged(peer)
     }
 
     /// Records a new peer on disk, and reads no further frame until that is done.
@@ -266,29 +266,13 @@ final class PeerHandler: ChannelInboundHandler {
         }
     }
 
-    /// Applies the peer's codec version and cluster level on all reactors, since each has its own
-    /// link to the peer. Each reactor reads the current values when it runs: values passed from
-    /// here could arrive after newer ones from another reactor.
-    private func applyCapabilities(of peer: NodeID) {
-        // At shutdown, connections close after the other loops have ended.
-        guard !reactor.core.isStopped else { return }
-        let admissions = reactor.node.admissions
-        for other in reactor.reactors {
-            other.loop.execute {
-                other.peers[peer]?.version = admissions.version(of: peer)
-                let level = admissions.level(of: peer)
-                for case let group? in other.core.groups { group.replica.setLevel(level, of: peer) }
-                other.peers.checkDeath(of: peer)
-            }
-        }
-    }
-
     private func refuse(
         _ refusal: Admission.Refusal,
         _ hello: Hello,
         _ context: ChannelHandlerContext
     ) {
         if case .otherIncarnation = refusal, opener == .peer { notifyOfLostDisk(hello, context) }
+        if case .belowFloor = refusal { reactor.peerChanged(hello.node) }
         refuse(refusal.reason, of: hello.node, context)
     }
 
@@ -296,11 +280,12 @@ final class PeerHandler: ChannelInboundHandler {
     /// notice may be lost because the connection closes immediately, but the peer will reconnect.
     private func notifyOfLostDisk(_ hello: Hello, _ context: ChannelHandlerContext) {
         let node = reactor.node
-        var encoder = FrameEncoder(cluster: node.configuration.cluster, version: hello.version)
+        let version = CodecVersion(for: hello.level)
+        var encoder = FrameEncoder(cluster: node.configuration.cluster, version: version)
         var bytes = context.channel.allocator.buffer(capacity: 256)
         encoder.encode(node.hello, to: hello.node, into: &bytes)
         let notice = node.notice(to: hello.node, isLowOnSpace: false)
-        _ = encoder.encode(notice, into: &bytes)
+        encoder.encode(notice, into: &bytes)
         context.writeAndFlush(wrapOutboundOut(bytes), promise: nil)
     }
 

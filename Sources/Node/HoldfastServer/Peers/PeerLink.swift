@@ -113,7 +113,9 @@ final class PeerLink: TurnTaker {
         (lastUsed, hasSent) = (reactor.ticks, true)
         guard case .open(let channel) = state, channel.isWritable else { return }
         if case .snapshotChunk(let chunk) = message.body, isOnItsWay(chunk, of: group) { return }
-        guard pacer.hold(message, of: group) else { return encode(message, group: group) }
+        guard pacer.hold(message, of: group) else {
+            return encoder.encode(message, group: group, into: &buffer)
+        }
         reactor.core.pace(self)
     }
 
@@ -132,17 +134,11 @@ final class PeerLink: TurnTaker {
     func serve(at now: Instant) -> Bool {
         let messages = pacer.release()
         if case .open(let channel) = state, channel.isWritable {
-            for (message, group) in messages { encode(message, group: group) }
+            for (message, group) in messages {
+                encoder.encode(message, group: group, into: &buffer)
+            }
         }
         return !pacer.isEmpty
-    }
-
-    private func encode(_ message: Message, group: GroupID) {
-        switch encoder.encode(message, group: group, into: &buffer) {
-        case .written, .deferred: break
-        case .unsupportedByPeer:
-            reactor.node.reportInexpressible(to: peer.id, group, encoder.version, metadata)
-        }
     }
 
     /// Sends a notice, which carries this host's time and whether this node's disk is nearly full.
@@ -150,15 +146,10 @@ final class PeerLink: TurnTaker {
     /// last, because the clock may have been corrected.
     func sendNotice(after ticks: Int) {
         guard case .open = state else { return }
-        // An older release knows no other reason to keep its groups from this node.
-        let isLowOnSpace =
-            reactor.node.space.levelOfLog != .ample
-            || version < .v5 && reactor.core.balance.standing > .fit
+        let isLowOnSpace = reactor.node.space.levelOfLog != .ample
         let isNew = sentLowOnSpace != isLowOnSpace
         guard isNew || reactor.ticks - noticeSentAt >= ticks else { return }
-        let notice = reactor.node.notice(to: peer.id, isLowOnSpace: isLowOnSpace)
-        // An older release does not understand notices.
-        guard case .written = encoder.encode(notice, into: &buffer) else { return }
+        encoder.encode(reactor.node.notice(to: peer.id, isLowOnSpace: isLowOnSpace), into: &buffer)
         sentLowOnSpace = isLowOnSpace
         noticeSentAt = reactor.ticks
         reactor.scheduleTurn()

@@ -63,15 +63,14 @@ final class ReturnPath {
     private let channel: any Channel
     private let node: NodeContext
     private var hasSentHello = false
-    /// Earlier releases ignore a connection forever after one invalid frame. Any release does so
-    /// after refusing a hello, as it may when `send` sends the first.
-    private var takesHeartbeats: Bool
+    /// A peer ignores a connection forever after refusing a hello, as it may when `send` sends the
+    /// first.
+    private var takesHeartbeats = true
 
     init(to peer: NodeID, over channel: any Channel, node: NodeContext) {
         self.peer = peer
         self.channel = channel
         self.node = node
-        takesHeartbeats = node.admissions.level(of: peer)?.has(.returnPaths) == true
     }
 
     /// Returns the connection, ready for responses to heartbeats; `nil` if it cannot take them.
@@ -97,9 +96,7 @@ final class ReturnPath {
         )
         var bytes = channel.allocator.buffer(capacity: 256)
         if !hasSentHello { encoder.encode(node.hello, to: peer, into: &bytes) }
-        guard encoder.encode(message, group: group, into: &bytes) != .unsupportedByPeer else {
-            return node.reportInexpressible(to: peer, group, encoder.version, [:])
-        }
+        encoder.encode(message, group: group, into: &bytes)
         encoder.finishTurn(into: &bytes)
         if !hasSentHello { (hasSentHello, takesHeartbeats) = (true, false) }
         channel.writeAndFlush(bytes, promise: nil)

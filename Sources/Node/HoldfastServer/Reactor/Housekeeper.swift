@@ -20,6 +20,7 @@ final class Housekeeper {
     private var diskWatch: DiskWatch
     private var fitnessWatch = FitnessWatch()
     private var clockWatch = ClockWatch()
+    private var levelWatch = LevelWatch()
 
     init(_ reactor: Reactor) {
         self.reactor = reactor
@@ -34,6 +35,7 @@ final class Housekeeper {
         fitnessWatch.tick(reactor, diskTicks: diskWatch.ticks)
         clockWatch.tick(reactor)
         watchMemory(at: ticks)
+        if ticks % Limits.levelCheckTicks == 1 { levelWatch.check(reactor) }
         node.disk.continueCleaning()
         if ticks % Limits.spaceCheckTicks == 0 { watchSpace() }
         if ticks % Limits.bootstrapReminderTicks == 1 { logPendingBootstrap() }

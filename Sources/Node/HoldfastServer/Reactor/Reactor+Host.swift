@@ -31,16 +31,6 @@ extension Reactor: ReactorHost {
         return elapsed + Limits.listenMilliseconds > node.configuration.timing.tick
     }
 
-    func level(of group: GroupID) -> ClusterLevel {
-        node.board.snapshot()[Int(group.rawValue)].level
-    }
-
-    func hasMember(below level: ClusterLevel) -> Bool {
-        node.board.snapshot()[0].membership.members.contains {
-            node.admissions.level(of: $0.id) ?? level < level
-        }
-    }
-
     func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int {
         node.subscribers.withLockedValue { $0.audiences(of: channel, in: application) }.reduce(0) {
             $0 + $1.clients.count

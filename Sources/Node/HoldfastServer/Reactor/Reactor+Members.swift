@@ -37,6 +37,7 @@ extension Reactor {
     func receivedNotice(_ notice: Notice) {
         let time = HostTime(millisecondsSince1970: notice.time)
         let now = MonotonicClock.now()
+        node.admissions.received(notice)
         let update = node.members.announced(notice.ports, by: notice.from)
         for other in reactors {
             other.loop.execute {
@@ -62,6 +63,23 @@ extension Reactor {
         if isJoining, let recorded = notice.recordedIncarnation, recorded != node.hello.incarnation
         {
             exitForLostDisk(detectedBy: notice.from)
+        }
+    }
+
+    /// Applies a peer's codec version and cluster level on all reactors, since each has its own
+    /// link to the peer. Each reactor reads the current values when it runs: values passed from
+    /// here could arrive after newer ones from another reactor.
+    func peerChanged(_ peer: NodeID) {
+        // At shutdown, connections close after the other loops have ended.
+        guard !core.isStopped else { return }
+        let admissions = node.admissions
+        for other in reactors {
+            other.loop.execute {
+                other.peers[peer]?.version = admissions.version(of: peer)
+                let level = admissions.level(of: peer)
+                for case let group? in other.core.groups { group.replica.setLevel(level, of: peer) }
+                other.peers.checkDeath(of: peer)
+            }
         }
     }
 
@@ -198,10 +216,6 @@ extension Reactor {
 
     private func refusal(of wanted: Membership, _ group: LocalGroup) -> ErrorReply? {
         guard group.replica.isLeader else { return nil }
-        // An earlier release could not read the membership.
-        guard group.replica.machine.level.has(.placement) else {
-            return .oldLevel(needing: .placement)
-        }
         guard group.id.rawValue == 0 || node.board.isPlaced else {
             return ErrorReply("INPROGRESS group 0 must be placed first")
         }

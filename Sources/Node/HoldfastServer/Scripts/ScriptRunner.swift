@@ -79,11 +79,7 @@ final class ScriptRunner: GroupScripts {
     }
 
     func add(_ request: GroupRequest) {
-        guard group.replica.machine.level.has(.redisCommands),
-            let run = Run(request, tick: reactor.ticks)
-        else {
-            return reactor.core.fail(request, with: .levelTooLow(needed: .redisCommands), group)
-        }
+        guard let run = Run(request, tick: reactor.ticks) else { preconditionFailure("no script") }
         runs[ObjectIdentifier(run)] = run
         queue.add(run)
         schedule()
@@ -108,7 +104,6 @@ final class ScriptRunner: GroupScripts {
             finish(
                 run,
                 .failed(
-                    .refused,
                     .notDone("OVERLOADED too many scripts wait", advice: ", try later")
                 )
             )
@@ -176,8 +171,7 @@ final class ScriptRunner: GroupScripts {
                 return reactor.core.fail(request, with: answer, group)
             }
             // Only its dispatcher knows whether the client still waits.
-            return group.replica.machine.level.has(.redisCommands)
-                ? reactor.core.send(Route.hold, to: request.target) : add(request)
+            return reactor.core.send(Route.hold, to: request.target)
         }
         switch answer {
         case .applied(.refused(.keysChanged)): repeatLogged(run)

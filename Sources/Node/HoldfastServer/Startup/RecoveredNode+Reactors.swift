@@ -27,6 +27,7 @@ extension RecoveredNode {
             reactorCount: loops.count,
             hello: hello,
             admissions: admissions,
+            rise: rise,
             bootstrap: bootstrap,
             foundersChecksum: foundersChecksum,
             keys: keys,

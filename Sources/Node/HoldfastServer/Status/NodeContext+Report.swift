@@ -9,6 +9,7 @@ import NodeBasics
 import NodeCore
 import NodeData
 import NodeStorage
+import PeerWire
 import RaftCore
 import Replica
 import Requests
@@ -55,6 +56,12 @@ extension NodeContext {
         report.isPlaced = board.isPlaced
         let groups = board.snapshot()
         report.levels = (Int(groups[0].level.rawValue), Int(ClusterLevel.latest.rawValue))
+        if admissions.level < .latest {
+            let schedule = rise.schedule
+            report.upgradeInSeconds = schedule.isCounting ? schedule.secondsLeft : nil
+            report.isUpgradeHeld = schedule.isHeld
+        }
+        report.outdatedPeers = admissions.outdatedPeers(at: MonotonicClock.now()).map(\.rawValue)
         report.clockOffsetSeconds = clockOffsetSeconds.load(ordering: .relaxed)
         report.clockDisputeSeconds = clockDisputeSeconds.load(ordering: .relaxed)
         report.loggedSecondsAhead = groups.reduce(0) { max($0, $1.secondsAhead) }

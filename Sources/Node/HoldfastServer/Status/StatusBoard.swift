@@ -167,10 +167,6 @@ final class StatusBoard: Sendable {
         return places.withLockedValue { $0.hint(peer, leads: terms) }
     }
 
-    var lowestLevel: ClusterLevel {
-        groups.withLockedValue { all in all.indices.reduce(.latest) { min($0, all[$1].level) } }
-    }
-
     /// Bytes that the sessions and values of all groups use.
     var memoryBytes: Int { groups.withLockedValue { $0.reduce(0) { $0 + $1.memoryBytes } } }
 

@@ -105,9 +105,7 @@ struct EventReporter {
     func run() async {
         while (try? await Task.sleep(for: Self.retryInterval)) != nil {
             let events = context.reports.take(of: context.localNode.name)
-            // At the first cluster level (feature level) the log has no command for these events,
-            // so they are dropped.
-            guard !events.isEmpty, firstGroup.level.has(.auditEvents) else { continue }
+            guard !events.isEmpty else { continue }
             // If the leader fails after writing the events, the retry records them twice.
             let isSent = await context.reports.deliver(events, retryingAfter: Self.retryInterval) {
                 await send($0)
@@ -120,7 +118,6 @@ struct EventReporter {
     /// Sends the events since the last report, with one attempt, before the node stops. Call this
     /// after `run` has returned.
     func sendRemaining() async {
-        guard firstGroup.level.has(.auditEvents) else { return }
         for events in context.reports.takeRemaining(of: context.localNode.name) {
             guard await send(events) else { return }
         }

@@ -50,7 +50,6 @@ extension Reactor {
     private func currentAccess(by group: LocalGroup) -> AccessPolicy {
         var access = AccessPolicy(node.users.stage(isPlaced: node.board.isPlaced), .users)
         access.hasKeys = node.encryption.login.hasKeys
-        access.isAuditing = group.replica.machine.level.has(.auditEvents)
         // Without the cluster's keys, refusing remote clients would also lock out the other nodes.
         if node.users.all.isEmpty {
             access.mode = group.replica.isClosed && access.hasKeys ? .localOnly : .open

@@ -12,7 +12,7 @@ import Secrets
 
 struct BoundCookies: TokenRequest {
     private static let refreshCookie = "__Secure-holdfast-refresh"
-    /// The name of all registrations of release 0.3.0.
+    /// For a refresh that names no registration. Browsers may hold one with this name.
     private static let sharedIdentifier = "holdfast"
 
     /// The same for all logins at one host, so that each replaces the browser's previous
@@ -25,15 +25,10 @@ struct BoundCookies: TokenRequest {
     private let gateway: Gateway
     private let url: PublicURL
 
-    init(binding request: HttpRequest, _ gateway: Gateway, _ url: PublicURL, _ level: ClusterLevel)
-        throws(HttpReply)
-    {
+    init(binding request: HttpRequest, _ gateway: Gateway, _ url: PublicURL) throws(HttpReply) {
         (self.gateway, self.url) = (gateway, url)
-        // An older node would answer a refresh with another name, which logs the browser out.
-        if level.has(.bindingsByHost) {
-            let origin = request.headers["Origin"].first ?? []
-            identifier = SystemSecrets().challenge(of: Array("\(url) ".utf8) + origin)
-        }
+        let origin = request.headers["Origin"].first ?? []
+        identifier = SystemSecrets().challenge(of: Array("\(url) ".utf8) + origin)
         token = try Self.cookie(gateway.cookie, of: request)
         guard let (proof, text) = try Self.proof(in: request), let point = proof.key,
             proof.answers(SystemSecrets().challenge(of: token))

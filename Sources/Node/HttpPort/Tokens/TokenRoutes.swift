@@ -27,11 +27,7 @@ enum TokenRoute: String, CaseIterable {
     case refresh = "/auth/refresh"
 
     /// Returns what the request asks for, or throws its reply.
-    func read(
-        _ request: HttpRequest,
-        _ gateway: Gateway,
-        level: @autoclosure () -> ClusterLevel = .latest
-    ) throws(HttpReply) -> any TokenRequest {
+    func read(_ request: HttpRequest, _ gateway: Gateway) throws(HttpReply) -> any TokenRequest {
         let isOAuth = self == .token || self == .revoke
         // Not 404: other nodes may have the setting already, and Chromium gives up after one.
         guard let url = gateway.publicURL, isOAuth ? gateway.servesOAuth : gateway.bindsCookies
@@ -40,7 +36,7 @@ enum TokenRoute: String, CaseIterable {
         return switch self {
         case .token: try RefreshGrant(request, gateway, url)
         case .revoke: try Revocation(request)
-        case .bind: try BoundCookies(binding: request, gateway, url, level())
+        case .bind: try BoundCookies(binding: request, gateway, url)
         case .refresh: try BoundCookies(refreshing: request, gateway, url)
         }
     }
@@ -85,11 +81,7 @@ struct TokenRoutes {
 
     func run(at node: any NodeReports, _ gateway: Gateway, as proxy: HttpSender) {
         do {
-            let request = try route.read(
-                exchange.request,
-                gateway,
-                level: node.client.firstGroupLevel
-            )
+            let request = try route.read(exchange.request, gateway)
             let token = request.token
             guard
                 let handle = RefreshSecret(parsing: token)?.handle
@@ -177,9 +169,6 @@ extension HttpReply: Error {
     /// The text of an error may name nodes, so only its code leaves the cluster.
     static func later(_ result: RESPValue) -> HttpReply {
         guard let error = result.asError else { return later("a node sent an unexpected reply") }
-        guard error.isUnknownSubcommand || error.code == "OLDLEVEL" else {
-            return later("try again (\(error.code))")
-        }
-        return later("this needs cluster level 4; see 'holdfast upgrade status'")
+        return later("try again (\(error.code))")
     }
 }

@@ -15,6 +15,7 @@
 //     founding    exists while a new cluster is bootstrapped (`BootstrapMark`)
 //     peers       the peers that the node has met (`PeersFile`)
 //     restored    the backup that the data comes from (`RestoreRecord`)
+//     upgrade     when the cluster's level rises (`LevelRise`)
 //     unfinished-restore  the files of a restore until it is complete (`StagedDirectory`)
 
 import Bytes

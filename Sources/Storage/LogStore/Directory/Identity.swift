@@ -36,6 +36,9 @@ struct Identity: Hashable {
     /// Returns the format of a directory with data up to this cluster level.
     static func format(at level: ClusterLevel) -> UInt32 { 6 + UInt32(level.rawValue) }
 
+    /// The highest cluster level that the directory's data has reached.
+    var level: ClusterLevel { ClusterLevel(rawValue: UInt8(clamping: format - 6)) }
+
     var format: UInt32
     var node: NodeIdentity
     var groupCount: Int

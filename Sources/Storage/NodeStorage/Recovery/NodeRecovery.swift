@@ -50,6 +50,7 @@ package struct RecoveredNode {
     package var keys: NodeKeys
     package var hello: Hello
     package var admissions: PeerAdmissions
+    package var rise: LevelRise
     package var bootstrap: BootstrapAgreement?
     package var foundersChecksum: UInt32 = 0
     /// One for each group, in order.
@@ -306,12 +307,17 @@ package struct NodeRecovery {
         // The directory is new if any group lacks its first snapshot: an interrupted first startup
         // may have created the others. A repairing group had a snapshot and lost it.
         let isNew = contents.groups.contains { $0.snapshot == nil && !$0.hardState.isRepairing }
-        let admissions = try PeerAdmissions(directory: directory, own: hello, isNew: isNew)
+        let isEmpty = contents.groups.allSatisfy { $0.entries.isEmpty && $0.base == .origin }
+        let admissions = try PeerAdmissions(
+            directory: directory,
+            own: hello,
+            level: isEmpty ? max(.floor, contents.store.level) : contents.store.level,
+            isNew: isNew
+        )
         let initialMembers = try loadInitialMembers(directory, contents.groups)
         // The cluster is new if this process creates first snapshots with members, or if the node
         // was restarted while it waited for the others. A mark without a version does not count:
-        // the others may have got all agreements, and may be serving clients with the oldest
-        // release. A new cluster would raise its level, and that would prevent a downgrade.
+        // the others may have got all agreements, and may have served clients at level 1.
         let isMarkedNew = try BootstrapMark(directory: directory).hasVersion
         let isNewCluster = isMarkedNew || (isNew && initialMembers != .none)
         var replicas: [Replica] = []
@@ -326,7 +332,6 @@ package struct NodeRecovery {
             replica.isNewCluster = isNewCluster
             replica.startsInProtectedMode = startsInProtectedMode
             replica.startsTogether = configuration.startsTogether && group.group.rawValue == 0
-            admissions.reached(replica.machine.level)
             replicas.append(replica)
         }
         admissions.setJoining(replicas.allSatisfy { $0.raft.membership.members.isEmpty })
@@ -337,6 +342,7 @@ package struct NodeRecovery {
             keys: keys,
             hello: hello,
             admissions: admissions,
+            rise: LevelRise(directory: directory, isNewCluster: isNewCluster, logger),
             bootstrap: try agreement(in: directory, hello, replicas),
             foundersChecksum: foundersChecksum(in: directory),
             replicas: replicas
@@ -371,8 +377,7 @@ package struct NodeRecovery {
     }
 
     /// Whether a new cluster refuses remote clients until it has users. This needs keys, by which
-    /// nodes recognize each other. It stays off without a `transport` section, so that a
-    /// configuration of the first release still serves all clients.
+    /// nodes recognize each other. It stays off without a `transport` section.
     private var startsInProtectedMode: Bool {
         guard let transport = configuration.transport else { return false }
         return (transport.keys ?? configuration.atRest.source) != nil

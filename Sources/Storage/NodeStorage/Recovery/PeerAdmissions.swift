@@ -24,7 +24,11 @@ package final class PeerAdmissions: Sendable {
         var known: KnownPeers
         /// `nil` if the node's data is not from a backup.
         var restored: RestoreRecord?
-        var versions: PeerVersions
+        var connected = ConnectedPeers()
+        /// The highest level that a group has had in this process.
+        var reached = ClusterLevel.first
+        /// When each peer was last refused because it could serve a group below the floor.
+        var outdated: [NodeID: Instant] = [:]
         /// Known peers that were refused for another disk, and not admitted since.
         var otherDisks: Set<NodeID> = []
         /// The events that were logged recently, the oldest first.
@@ -35,8 +39,6 @@ package final class PeerAdmissions: Sendable {
     package enum Report: Hashable, Sendable {
         /// The peer's connection was refused; this repeats with each attempt.
         case refusal
-        /// The peer's version cannot express a message.
-        case unsupportedByPeer
         /// HTTP arrived on a port for clients.
         case webRequest
     }
@@ -46,8 +48,8 @@ package final class PeerAdmissions: Sendable {
     private let state: NIOLockedValueBox<State>
 
     /// Reads the `peers` file, which may be missing only if the directory `isNew`: without the
-    /// file, a peer that lost its disk would go undetected.
-    init(directory: String, own hello: Hello, isNew: Bool) throws(StartError) {
+    /// file, a peer that lost its disk would go undetected. `level` is `KnownPeers.level`.
+    init(directory: String, own hello: Hello, level: ClusterLevel, isNew: Bool) throws(StartError) {
         self.directory = directory
         file = PeersFile(directory: directory)
         let persisted = try file.read(own: hello)
@@ -55,9 +57,8 @@ package final class PeerAdmissions: Sendable {
         var known = persisted ?? KnownPeers(own: hello)
         let restored = try RestoreRecord.read(in: directory)
         if let restored { known.origin = restored.origin }
-        state = NIOLockedValueBox(
-            State(known: known, restored: restored, versions: PeerVersions(own: .latest))
-        )
+        known.level = level
+        state = NIOLockedValueBox(State(known: known, restored: restored))
         guard persisted == nil else { return }
         do {
             try file.write(known)
@@ -68,11 +69,14 @@ package final class PeerAdmissions: Sendable {
 
     /// Checks a hello without using the disk. Returns `.new` if there is anything to store, even
     /// for a known peer; the caller must then call `admit`.
-    package func check(_ hello: Hello) -> Admission {
+    package func check(_ hello: Hello, at now: Instant) -> Admission {
         state.withLockedValue { state in
             var next = state.known
             let admission = next.admit(hello)
             if case .refused(.otherIncarnation) = admission { state.otherDisks.insert(hello.node) }
+            if case .refused(.belowFloor) = admission, state.outdated.count < Limits.reportsMax {
+                state.outdated[hello.node] = now
+            }
             return admission == .known && next != state.known ? .new : admission
         }
     }
@@ -81,7 +85,15 @@ package final class PeerAdmissions: Sendable {
     /// left out: the refused process was a second one with its id.
     package var peersWithOtherDisks: [NodeID] {
         state.withLockedValue { state in
-            state.otherDisks.filter { state.versions.level(of: $0) == nil }.sorted()
+            state.otherDisks.filter { state.connected[$0] == nil }.sorted()
+        }
+    }
+
+    /// Returns the peers that keep connecting, and are refused for their older release.
+    package func outdatedPeers(at now: Instant) -> [NodeID] {
+        state.withLockedValue { state in
+            state.outdated = state.outdated.filter { now < $1.advanced(by: Limits.outdatedTime) }
+            return state.outdated.keys.sorted()
         }
     }
 
@@ -147,37 +159,49 @@ package final class PeerAdmissions: Sendable {
         }
     }
 
+    /// The highest cluster level of this node's data.
+    package var level: ClusterLevel { state.withLockedValue { $0.known.level } }
+
     /// Notes that a group of this node is at this cluster level, which decides which peers are
-    /// admitted from now on. Returns `false` if the node had reached the level already.
-    @discardableResult
+    /// admitted from now on. Returns `false` if a group had reached the level already.
     package func reached(_ level: ClusterLevel) -> Bool {
         state.withLockedValue { state in
-            guard level > state.known.level else { return false }
-            state.known.level = level
+            guard level > state.reached else { return false }
+            (state.reached, state.known.level) = (level, max(level, state.known.level))
             return true
         }
     }
 
-    // MARK: Versions
+    // MARK: Connected peers
 
     /// Notes that a link from the peer has opened.
     package func opened(by hello: Hello) {
         state.withLockedValue { state in
-            state.versions.opened(by: hello)
+            state.connected.opened(by: hello)
             state.otherDisks.remove(hello.node)
+            state.outdated[hello.node] = nil
         }
     }
 
     /// Notes that a link from the peer has closed.
-    package func closed(by node: NodeID) { state.withLockedValue { $0.versions.closed(by: node) } }
+    package func closed(by node: NodeID) { state.withLockedValue { $0.connected.closed(by: node) } }
 
-    /// Returns the version to use for the peer. Do not cache it: it may change at any time.
-    package func version(of node: NodeID) -> CodecVersion {
-        state.withLockedValue { $0.versions[node] }
+    package func received(_ notice: Notice) {
+        state.withLockedValue { $0.connected.received(notice) }
     }
 
-    /// Returns the highest cluster level that the peer understands; `nil` while it has no link.
+    /// Returns `nil` while the peer has no link. Do not cache it: it may change at any time.
+    package func peer(_ node: NodeID) -> ConnectedPeers.Peer? {
+        state.withLockedValue { $0.connected[node] }
+    }
+
+    /// Returns the version to use for the peer. Do not cache it either.
+    package func version(of node: NodeID) -> CodecVersion {
+        state.withLockedValue { CodecVersion(for: $0.connected[node]?.level ?? $0.known.level) }
+    }
+
+    /// Returns the argument of `Replica.setLevel`.
     package func level(of node: NodeID) -> ClusterLevel? {
-        state.withLockedValue { $0.versions.level(of: node) }
+        state.withLockedValue { $0.outdated[node] == nil ? $0.connected[node]?.level : .first }
     }
 }

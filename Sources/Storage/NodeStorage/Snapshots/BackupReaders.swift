@@ -1,6 +1,6 @@
 // Keeps the snapshots open that backups are copying: a busy group replaces its snapshot many times
-// during a slow copy. A copy is known by the offset that it needs next, because older tools open a
-// connection for each chunk. Used only on the snapshot thread.
+// during a slow copy. A copy is known by the offset that it needs next, so that it can continue on
+// another connection. Used only on the snapshot thread.
 
 import LogStore
 package import RaftCore

@@ -44,8 +44,6 @@ package struct Restore {
         package var values = 0
         /// Whether database 0 is together.
         package var isTogether = false
-        /// Whether the backup's level is below that of this release.
-        package var needsFinalize = false
         /// Sessions that were ended.
         package var ended = 0
         /// Handles that match no live session of the backup.
@@ -119,24 +117,18 @@ package struct Restore {
             try check(backup.header)
             if case .listed(let list) = ending { try check(list, of: backup.header) }
             guard try StagedDirectory.isVacant(directory) else { throw notEmpty }
-            var levels: Set<ClusterLevel> = []
+            // A backup may have been taken while its groups rose one by one.
+            var level = ClusterLevel.floor
             for group in groups.prefix(backup.header.groupCount) {
                 progress("groups read", Int(group.rawValue), backup.header.groupCount)
                 let machine = try backup.stateMachine(of: group)
                 if group.rawValue == 0 { try checkFirstDatabase(isTogether: machine.isTogether) }
-                levels.insert(machine.level)
+                level = max(level, machine.level)
             }
-            guard levels.count == 1 || backup.header.groupCount == groups.count else {
-                throw StartError.reason(
-                    .usage(
-                        "\(file) was taken during 'holdfast upgrade finalize': its groups cannot "
-                            + "be split"
-                    )
-                )
-            }
-            var summary = try createDirectory(backup, keys)
-            summary.needsFinalize = levels != [.latest]
-            return summary
+            return try createDirectory(
+                from: Source(restore: self, backup: backup, level: level),
+                keys
+            )
         } catch let error as PlacementError {
             throw .reason(.configuration("the groups cannot be placed: \(error)"))
         } catch {
@@ -204,7 +196,7 @@ package struct Restore {
         NodeIdentity(cluster: configuration.cluster, node: node.id)
     }
 
-    private func createDirectory(_ backup: BackupReader, _ keys: SealingKeys) throws -> Summary {
+    private func createDirectory(from source: Source, _ keys: SealingKeys) throws -> Summary {
         guard let staging = try StagedDirectory(in: directory) else { throw notEmpty }
         let store = try LogStore.open(
             directory: staging.path,
@@ -214,7 +206,7 @@ package struct Restore {
         )
         let summary: Summary
         do {
-            summary = try populate(store, in: staging.path, from: backup)
+            summary = try populate(store, in: staging.path, from: source)
         } catch {
             store.abandon()
             throw error
@@ -228,6 +220,8 @@ package struct Restore {
     private struct Source {
         let restore: Restore
         let backup: BackupReader
+        /// The level to which each group is raised.
+        let level: ClusterLevel
         /// The group of the backup from which the latest one was split.
         var parent: (number: Int, machine: StateMachine)?
         var isTogether = false
@@ -236,8 +230,10 @@ package struct Restore {
             let (count, oldCount) = (restore.configuration.groupCount, backup.header.groupCount)
             let old = number / (count / oldCount)
             let position = backup.position(of: GroupID(UInt16(old)))
-            let load = { [backup] (group: Int) throws(LogStoreError) in
-                try backup.stateMachine(of: GroupID(UInt16(group)))
+            let load = { [backup, level] (group: Int) throws(LogStoreError) in
+                var machine = try backup.stateMachine(of: GroupID(UInt16(group)))
+                if machine.level < level { _ = machine.apply(.raiseLevel(level)) }
+                return machine
             }
             guard count > oldCount else { return (try load(old), position) }
             let machine =
@@ -260,8 +256,10 @@ package struct Restore {
     private func populate(
         _ store: LogStore,
         in stagingDirectory: String,
-        from backup: BackupReader
+        from source: Source
     ) throws -> Summary {
+        var source = source
+        let backup = source.backup
         _ = try store.recover(lostGroups: .fail, load: { _ in })
         let members = try configuration.initialMembers(on: configuration.nodes)
         var summary = Summary(
@@ -269,7 +267,6 @@ package struct Restore {
             takenAt: Int64(clamping: backup.header.takenAt / 1_000),
             groupCount: configuration.groupCount
         )
-        var source = Source(restore: self, backup: backup)
         var batches: [(group: GroupID, batch: PersistBatch)] = []
         // The input of the fingerprint, by which nodes check that they were restored alike.
         var state = ByteWriter(capacity: 1_024)

@@ -285,7 +285,6 @@ package struct SettingsPlan {
         let frame = RequestFrame(arguments: (["HOLDFAST"] + subcommand).map { Array($0.utf8) })
         let operation: Operation
         do { operation = try reader.read(frame) } catch { return error }
-        guard operation.level.rawValue <= level else { return .oldLevel(needing: operation.level) }
         let command: Command
         switch operation {
         case .multiGroup(.users(.command(let change))): command = .user(change)

@@ -1,4 +1,4 @@
-// Implements `holdfast upgrade`: enables the features of a new release after all nodes run it.
+// Implements `holdfast upgrade`: decides when the features of a new release begin.
 //
 // The cluster level is the version of the features in use.
 
@@ -10,12 +10,13 @@ import NodeBasics
 
 struct Upgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Completes an upgrade: enables the features of the new release.",
+        abstract: "Shows, holds or completes an upgrade.",
         discussion: """
-            Nodes are upgraded one by one while the cluster runs. Until 'finalize', each can \
-            return to the earlier release. Exit codes: 0 done, 1 refused, 69 no node answers.
+            Nodes are upgraded one by one while the cluster runs. Each can return to the earlier \
+            release until the cluster's format rises, which it does by itself a day after all run \
+            the new one. Exit codes: 0 done, 1 refused, 69 no node answers.
             """,
-        subcommands: [UpgradeStatusCommand.self, UpgradeFinalize.self]
+        subcommands: [UpgradeStatusCommand.self, UpgradeHold.self, UpgradeFinalize.self]
     )
 }
 
@@ -35,39 +36,70 @@ struct UpgradeOptions: ParsableArguments {
         }
         return (status, target)
     }
-
-    func show(_ status: UpgradeStatus, _ target: UInt64) {
-        guard !json else { return printOutput(json: status.json) }
-        printOutput("node        level   understands")
-        for node in status.nodes {
-            let levels = node.levels.map {
-                "\($0.lowestActive)".padded(8) + "\($0.highestSupported)"
-            }
-            printOutput(node.name.padded(12) + (levels ?? "\(node.problem ?? "no answer")"))
-        }
-        printOutput("")
-        printOutput(status.advice(target))
-    }
 }
 
 struct UpgradeStatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Shows the cluster's level, and the highest level that each node supports."
+        abstract: "Shows the cluster's format, when it rises, and what each node supports."
     )
 
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let (status, target) = await options.fetchStatus(options.cluster.connect().withAllMembers())
-        options.show(status, target)
+        let cluster = await options.cluster.connect().withAllMembers()
+        let (status, target) = await options.fetchStatus(cluster)
+        let reports = await ClusterStatus.fetch(cluster)
+        let pending = reports.pendingUpgrade
+        guard !options.json else { return printOutput(json: status.json(pending)) }
+        let rows = status.nodes.map { node in
+            [node.name]
+                + (node.levels.map { ["\($0.lowestActive)", "\($0.highestSupported)"] }
+                    ?? ["-", node.problem ?? "no answer"])
+        }
+        let advice = reports.outdatedNodes.first ?? status.advice(target, pending)
+        printOutput(columns([["node", "level", "understands"]] + rows) + ["", advice])
+    }
+}
+
+struct UpgradeHold: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "hold",
+        abstract: "Keeps the way back to the earlier release open, until 'finalize'.",
+        discussion: "At least one node must run the new release. The command can be repeated."
+    )
+
+    @OptionGroup var options: UpgradeOptions
+
+    func run() async throws {
+        let cluster = await options.cluster.connect().withAllMembers()
+        let (status, target) = await options.fetchStatus(cluster)
+        guard target > ClusterLevel.floor.rawValue else {
+            throw CommandFailure(
+                "no node runs the new release: upgrade one, and repeat this. The format stays "
+                    + "for a day after the last node's upgrade"
+            )
+        }
+        guard let level = status.level, level < target, !status.isPartial else {
+            throw CommandFailure("the format has risen to \(target): there is no way back to hold")
+        }
+        do {
+            let holders = try await status.hold(cluster)
+            printOutput(
+                ["level": .number(level), "heldBy": .list(holders.map(JSON.text))],
+                if: options.json,
+                else: "the format stays at \(level) until 'holdfast upgrade finalize'"
+            )
+        } catch {
+            throw CommandFailure("the format is not held: \(error)")
+        }
     }
 }
 
 struct UpgradeFinalize: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "finalize",
-        abstract: "Raises the cluster to the highest level that its nodes support.",
+        abstract: "Raises the cluster's format now, to the highest that its nodes support.",
         discussion: """
             All members must be running and support the level. After that, no node can return to \
             the earlier release. The command can be repeated.
@@ -103,7 +135,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
 
 extension UpgradeStatus {
     /// Describes the state of the upgrade and the operator's next step.
-    fileprivate func advice(_ target: UInt64) -> String {
+    fileprivate func advice(_ target: UInt64, _ pending: PendingUpgrade? = nil) -> String {
         let level = level ?? 1
         if level == target { return "The cluster is at level \(target): there is nothing to do." }
         if isPartial {
@@ -116,11 +148,12 @@ extension UpgradeStatus {
                 + "\(target). Upgrade or start \(names), or remove them from the cluster and from "
                 + "the configuration."
         }
+        if let pending, pending.state != .waiting { return "T\("\(pending)".dropFirst())." }
         return "The cluster is at level \(level). 'holdfast upgrade finalize' raises it to "
             + "\(target); after that no node can return to the earlier release."
     }
 
-    fileprivate var json: JSON {
+    fileprivate func json(_ pending: PendingUpgrade?) -> JSON {
         let nodes = nodes.map { node -> JSON in
             let levels: JSON? = node.levels.map {
                 ["level": .number($0.lowestActive), "understands": .number($0.highestSupported)]
@@ -130,6 +163,8 @@ extension UpgradeStatus {
         }
         return [
             "level": .number(level ?? 1), "latest": .number(target ?? 1), "nodes": .list(nodes),
+            "held": .flag(pending?.state == .held),
+            "risesInSeconds": .number(pending?.seconds),
         ]
     }
 }

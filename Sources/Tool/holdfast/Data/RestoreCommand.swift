@@ -140,12 +140,6 @@ struct RestoreCommand: ParsableCommand {
                     + "'authority-id', copy that"
             )
         }
-        if summary.needsFinalize {
-            reportError(
-                "the backup has the level of an earlier release: when all nodes run, 'holdfast "
-                    + "upgrade finalize' enables the newer features"
-            )
-        }
         printOutput(json ? [summary.json(completeUntil).encoded] : summary.lines(directory, ending))
     }
 

@@ -1,0 +1,79 @@
+// Advances the node's `RiseSchedule` about once a second, and passes to all groups what decides
+// about their level. Also executes `HOLDFAST UPGRADE`.
+
+import Bytes
+import HoldfastWire
+import LogStore
+import Logging
+import NIOCore
+import NodeBasics
+import NodeCore
+import NodeStorage
+import PeerWire
+import RaftCore
+import Replica
+import Requests
+
+struct LevelWatch {
+    private var checkedAt = MonotonicClock.now()
+    private var outdatedPeers: [NodeID] = []
+
+    mutating func check(_ reactor: Reactor) {
+        let (node, now) = (reactor.node, MonotonicClock.now())
+        defer { checkedAt = now }
+        let outdated = node.admissions.outdatedPeers(at: now)
+        for peer in outdatedPeers where !outdated.contains(peer) { reactor.peerChanged(peer) }
+        outdatedPeers = outdated
+        // After one group has risen, the way back is closed, and the others follow.
+        let level = node.admissions.level
+        let isDue = level == .latest || level >= .floor && advance(node, to: now)
+        for other in reactor.reactors {
+            other.loop.execute {
+                other.view.level = max(.floor, level)
+                for case let group? in other.core.groups { group.replica.isRiseDue = isDue }
+            }
+        }
+    }
+
+    private func advance(_ node: NodeContext, to now: Instant) -> Bool {
+        let members = node.members.byID.keys
+        guard members.contains(node.id) else { return false }
+        let others = members.filter { $0 != node.id }.map(node.admissions.peer)
+        let elapsed = Int(now.milliseconds(since: checkedAt))
+        let isDue = node.rise.update { $0.advance(milliseconds: elapsed, others: others) }
+        // After a failure the next check tries again, and the log's writes report the disk.
+        if node.rise.needsStoring { node.snapshots.perform { try? node.rise.store() } }
+        return isDue
+    }
+}
+
+extension NodeCommands {
+    /// Answers `HOLDFAST UPGRADE STATUS`: the lowest and the highest level of this node's groups,
+    /// and the highest that it supports.
+    var levels: RESPValue {
+        let levels = reactor.node.board.snapshot().filter { !$0.isAbsent }.map(\.level.rawValue)
+        return .map([
+            .init("level", .number(levels.min() ?? 1)),
+            .init("highest", .number(levels.max() ?? 1)),
+            .init("understands", .number(ClusterLevel.latest.rawValue)),
+        ])
+    }
+
+    /// Executes `HOLDFAST UPGRADE HOLD`, and replies when the hold is on the disk.
+    func holdUpgrade() throws(ErrorReply) {
+        let node = reactor.node
+        guard node.admissions.level < .latest else {
+            throw ErrorReply("ERR the format has risen to \(ClusterLevel.latest) already")
+        }
+        node.rise.update { $0.isHeld = true }
+        node.logger.notice("the format is held until 'holdfast upgrade finalize'")
+        reactor.reply(to: target) {
+            do throws(LogStoreError) {
+                try node.rise.store()
+                return .ok
+            } catch {
+                return RESPValue(ErrorReply("ERR cannot store the hold: \(error)"))
+            }
+        }
+    }
+}
