@@ -1,4 +1,4 @@
-// A request from its admission to its reply, and its steps.
+// A request from its admission to its reply.
 
 package import Commands
 package import HoldfastWire
@@ -58,7 +58,7 @@ package final class ClientRequest {
     var stepCount = 0
     /// The error of the latest step that its group has not decided.
     var failure: ErrorReply?
-    /// Whether the latest attempt of this write has named the write before it.
+    /// Whether its latest step has ended with an attempt that named the write before it.
     var hasPredecessor = false
     /// Whether another node has sent a part of the reply, or many commands may have copied theirs.
     var hasCopies = false
@@ -122,46 +122,5 @@ package final class ClientRequest {
     package var holdsParsing: Bool {
         guard rule.isExclusive, case .local(let command) = operation else { return false }
         return if case .reply = command { false } else { true }
-    }
-}
-
-/// What a request asks of one group, through all its attempts.
-final class RequestStep {
-    enum Place: Equatable {
-        /// At this node's replica, or on the way.
-        case here
-        case postponed
-        case forwarded(NodeID)
-    }
-
-    /// Whether the group has asked to confirm the step.
-    enum Confirmation: Equatable {
-        case notNeeded
-        /// `isPrompt`: the network cannot have held the request, because its connection is new.
-        case needed(isPrompt: Bool)
-        case decided
-    }
-
-    var operation: KeyedOperation
-    let isWrite: Bool
-    let target: ReplyTarget
-    /// The tick from which its timeout counts.
-    let tick: Int
-    var place = Place.here
-    /// Whether an attempt to reach a leader has failed.
-    var wasPostponed = false
-    var confirmation = Confirmation.notNeeded
-    /// The identity under which this node forwards the write, or logs it for a proxy.
-    var ticket: ForwardTicket?
-    /// Its number among the writes of a proxy's request.
-    var writeNumber = 0
-    /// That of its latest attempt at another node.
-    var lane: Forward.Lane?
-
-    init(_ operation: KeyedOperation, _ target: ReplyTarget, tick: Int) {
-        isWrite = operation.isWrite
-        self.operation = operation
-        self.target = target
-        self.tick = tick
     }
 }

@@ -39,7 +39,7 @@ extension Dispatcher {
         else {
             return fail(step, of: request, .unknown(ErrorReply.lostLeader))
         }
-        step.place = .here
+        step.state = .here
         host.submit(groupRequest(action, for: step, of: request))
     }
 
@@ -53,7 +53,7 @@ extension Dispatcher {
             target: step.target,
             elsewhere: elsewhere(step),
             ticksWaited: node.ticks - step.tick,
-            predecessor: predecessor(of: step, in: request)?.place
+            predecessor: predecessor(of: step, in: request)?.state
         )
     }
 
@@ -74,13 +74,6 @@ extension Dispatcher {
     private func predecessor(of step: RequestStep, in request: ClientRequest) -> RequestStep? {
         guard step.isWrite, elsewhere(step) == .forward else { return nil }
         return pipeline.runningWrite(before: request)?.step
-    }
-
-    /// Lets the next attempt of a write name `earlier`, if its group can check that.
-    private func order(_ step: RequestStep, of request: ClientRequest, after earlier: RequestStep?)
-    {
-        step.ticket?.follow(earlier?.ticket)
-        request.hasPredecessor = step.ticket?.predecessor != nil
     }
 
     /// Follows the route of a step that this node's replica does not serve.
@@ -124,21 +117,21 @@ extension Dispatcher {
 
     private func forward(_ step: RequestStep, of request: ClientRequest, to leader: NodeID) {
         let earlier = predecessor(of: step, in: request)
-        guard earlier == nil || earlier?.place == .forwarded(leader) else {
+        guard earlier == nil || earlier?.lane?.peer == leader else {
             return retry(step, of: request)
         }
-        step.place = .forwarded(leader)
         let frame = forwardedFrame(step, of: request)
         if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
         step.ticket?.frame = frame
-        step.ticket?.hasWaited = hasLateWrite || node.ticks - step.tick > 1
-        order(step, of: request, after: earlier)
+        step.ticket?.follow(earlier?.ticket)
         // On another connection it could overtake the write before it.
         let lane = earlier?.lane ?? Forward.Lane(to: leader, for: step.operation.action)
-        step.lane = lane
+        step.state = .forwarded(lane)
         // The received bytes begin with the proxy's envelope.
         let bytes = request.once == nil || step.ticket != nil ? frame.bytes : frame.bytes(after: [])
-        host.forward(Forward(lane: lane, bytes: bytes, target: step.target, ticket: step.ticket))
+        var forward = Forward(lane: lane, bytes: bytes, target: step.target, ticket: step.ticket)
+        forward.hasWaited = step.ticket != nil && (hasLateWrite || node.ticks - step.tick > 1)
+        host.forward(forward)
     }
 
     func forwardedFrame(_ step: RequestStep, of request: ClientRequest) -> RequestFrame {
@@ -161,10 +154,10 @@ extension Dispatcher {
     private func identified(_ step: RequestStep, of request: ClientRequest) -> Action? {
         let action = step.operation.action
         let earlier = predecessor(of: step, in: request)
-        if step.ticket == nil, earlier?.place == .here, earlier?.ticket != nil {
+        if step.ticket == nil, earlier?.state == .here, earlier?.ticket != nil {
             step.ticket = ticket(for: step.operation, forwardedFrame(step, of: request))
         }
-        order(step, of: request, after: earlier)
+        step.ticket?.follow(earlier?.ticket)
         guard let ticket = step.ticket else {
             guard step.target.step == 0, let envelope = request.envelope else { return action }
             return envelope.applied(to: action)
@@ -191,7 +184,7 @@ extension Dispatcher {
         case .lost where step.isWrite && step.ticket == nil:
             fail(step, of: request, .unknown(ErrorReply.lostLeader))
         case .lost:
-            step.ticket?.wasLost = true
+            step.ticket?.state = .inDoubt
             retry(step, of: request, hasMissedLeader: true)
         case .notDone: retry(step, of: request, hasMissedLeader: true)
         case .busy: retry(step, of: request)
@@ -216,7 +209,7 @@ extension Dispatcher {
         // a broken connection, but Django takes an error for a logout.
         case .removed: retry(step, of: request, hasMissedLeader: true)
         case .unknown where step.ticket != nil && !isOverdue:
-            step.ticket?.wasLost = true
+            step.ticket?.state = .inDoubt
             retry(step, of: request, hasMissedLeader: true)
         // Another group has the level already, and this one is about to follow.
         case .oldLevel where step.ticket != nil && !isOverdue:
@@ -233,21 +226,20 @@ extension Dispatcher {
         if hasMissedLeader { missedLeaderTick = node.ticks }
         guard !isCount(step) else { return fail(step, of: request, .countMoved) }
         // A write that has certainly not run starts afresh, so that its number does not stay open.
-        if let ticket = step.ticket, !ticket.wasLost, !ticket.isAwaited { step.ticket = nil }
+        if step.ticket?.state == .open { step.ticket = nil }
         guard !node.isOverdue(since: step.tick) else {
             let busy = ErrorReply.notDone("OVERLOADED too many requests wait for the leader")
             let isBusy = missedLeaderTick < step.tick
             return fail(step, of: request, isBusy ? busy : .noLeader("could be reached"))
         }
         // This node may have learned of the new leader before the old one refused the step.
-        if case .forwarded(let asked) = step.place, !step.operation.isPoll,
+        if let asked = step.lane?.peer, !step.operation.isPoll,
             let leader = host.leaders.leader(ofSlot: step.operation.slot), leader != asked
         {
             node.clients.hasNewLeader = true
             host.scheduleTurn()
         }
-        step.place = .postponed
-        step.wasPostponed = true
+        if !step.isWaiting { step.state = .postponed }
         postponed.append(step)
     }
 
@@ -261,9 +253,7 @@ extension Dispatcher {
         // If a later write to the same slot is still on its way, wait: it may be postponed, too,
         // and then all can be submitted in their original order.
         let mustWait = steps.contains { step, request in
-            writes(after: step, of: request).contains {
-                ($0.step?.place ?? .postponed) != .postponed
-            }
+            writes(after: step, of: request).contains { $0.step?.isWaiting == false }
         }
         for (step, request) in steps {
             if mustWait {
@@ -293,7 +283,7 @@ extension Dispatcher {
         writes(after: step, of: request).contains { later in
             guard let other = later.step else { return !later.hasPredecessor }
             // Of two writes that were sent in order, the group refuses the earlier after the later.
-            return other.ticket?.wasLost == true
+            return other.isInDoubt
                 && other.ticket?.number ?? .max < step.ticket?.number ?? .max
         }
     }

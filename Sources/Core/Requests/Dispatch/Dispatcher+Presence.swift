@@ -90,7 +90,7 @@ extension Dispatcher {
     func mayWrite(_ step: RequestStep, of request: ClientRequest) -> Bool {
         guard step.isWrite else { return true }
         // After a pause, a node can admit a write just before it learns of its user's removal.
-        if step.wasPostponed || step.tick < node.ticks, client?.hasLoginEnded == true {
+        if step.isWaiting || step.tick < node.ticks, client?.hasLoginEnded == true {
             fail(step, of: request, .loginEnded)
             return false
         }
@@ -120,7 +120,7 @@ extension Dispatcher {
 
     func postponeToConfirm(_ step: RequestStep, of request: ClientRequest) {
         let age = state.origin.openedAt.map(host.now.milliseconds) ?? .max
-        step.confirmation = .needed(isPrompt: age < Limits.newConnectionMilliseconds)
+        step.state = .confirming(isPrompt: age < Limits.newConnectionMilliseconds)
         // The confirmed step is another write.
         step.ticket = nil
         step.writeNumber = request.once?.nextStep() ?? 0
@@ -130,13 +130,13 @@ extension Dispatcher {
 
     /// Returns whether a step may go to its group now. If not, postpones or ends it.
     func mayConfirm(_ step: RequestStep, of request: ClientRequest) -> Bool {
-        guard case .needed(let isPrompt) = step.confirmation else { return true }
+        guard case .confirming(let isPrompt) = step.state else { return true }
         noteEndOfInput()
         guard !presence.isListening || presence.hasInputEnded else {
             postponeToListen(step, of: request)
             return false
         }
-        step.confirmation = .decided
+        step.state = .postponed
         // Scripts validate with `nc`, which closes its sending side and still reads the reply.
         let isConfirmed =
             !presence.hasInputEnded || !step.isWrite && isPrompt && !presence.hasGivenUp

@@ -1,13 +1,11 @@
 // Takes the steps of one client's requests to their groups, and their results to the plans.
 //
-//              ┌──────────── postponed <───────────┐    until a tick, or a new leader
-//              v                 ^                 │
 //     start -> this node's replica -> another node's cluster port
 //              │                                   │
 //              └───────────> result <──────────────┘ -> the plan's next move, or the reply
 //
 // This file: plans and results. `+Attempts`: where a step goes, and when it is repeated.
-// `+Presence`: clients that have given up.
+// `+Presence`: clients that have given up. `RequestStep` has the states of a step.
 //
 // It must never let a write take effect twice, after a later one of its client and slot, or after
 // its client has given it up; or say "nothing was done" of a write that may take effect.
@@ -246,8 +244,7 @@ package final class Dispatcher {
         case .value(let reply): end(step, of: request, with: reply)
         // The client's own node confirms, and repeats.
         case .failed(let error) where state.isFromNode: fail(step, of: request, error)
-        case .failed(let error)
-        where error.failure == .unconfirmed && step.confirmation == .notNeeded:
+        case .failed(let error) where error.failure == .unconfirmed:
             postponeToConfirm(step, of: request)
         case .failed(let error) where error.failure == .early: retry(step, of: request)
         case .failed(let error): fail(step, of: request, error)
@@ -265,16 +262,17 @@ package final class Dispatcher {
             disconnect(during: outage)
         }
         // If an attempt was lost, only the state machine can say that nothing was done.
-        let isInDoubt = step.ticket?.wasLost == true && failure != .unknown
+        let isInDoubt = step.isInDoubt && failure != .unknown
         let reply = isInDoubt ? .unknown(ErrorReply.lostLeader, detail: error.cause) : error
         request.failure = reply
         end(step, of: request, with: RESPValue(reply))
     }
 
     private func end(_ step: RequestStep, of request: ClientRequest, with reply: RESPValue) {
+        request.hasPredecessor = step.ticket?.predecessor != nil
         // The next write keeps this ticket, and would keep all earlier ones with it.
         step.ticket.take()?.follow(nil)
-        if step.place != .here || step.operation.action.hasManyCommands { request.hasCopies = true }
+        if step.state != .here || step.operation.action.hasManyCommands { request.hasCopies = true }
         request.isReplyShared = !request.hasCopies
         if request.step.take() == nil { forked[step.target.step] = nil }
         guard let plan = request.plan else { return answer(request, with: reply) }

@@ -39,6 +39,8 @@ package struct Forward {
     package var bytes: ByteBuffer
     package var target: ReplyTarget
     package var ticket: ForwardTicket?
+    /// Whether it is a write that had waited before this attempt, so that its recall must not.
+    package var hasWaited = false
 }
 
 /// The result of a forwarded request.

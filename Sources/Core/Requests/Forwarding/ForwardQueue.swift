@@ -27,6 +27,7 @@ package struct ForwardQueue {
         var replyTo: ReplyTarget
         var ticket: ForwardTicket?
         var queuedAtTick: Int
+        var hasWaited: Bool
     }
 
     private struct SentRequest {
@@ -34,6 +35,7 @@ package struct ForwardQueue {
         var ticket: ForwardTicket?
         var byteCount: Int
         var queuedAtTick: Int
+        var hasWaited: Bool
     }
 
     private struct Client {
@@ -70,6 +72,7 @@ package struct ForwardQueue {
         _ request: ByteBuffer,
         for target: ReplyTarget,
         ticket: ForwardTicket? = nil,
+        hasWaited: Bool = false,
         at tick: Int
     ) {
         let clientID = target.connection
@@ -78,7 +81,13 @@ package struct ForwardQueue {
         var client = clients.removeValue(forKey: clientID) ?? Client()
         if client.waiting.isEmpty { turnOrder.add(clientID, isBusy: client.hasRequestsInFlight) }
         client.waiting.append(
-            QueuedRequest(bytes: request, replyTo: target, ticket: ticket, queuedAtTick: tick)
+            QueuedRequest(
+                bytes: request,
+                replyTo: target,
+                ticket: ticket,
+                queuedAtTick: tick,
+                hasWaited: hasWaited
+            )
         )
         clients[clientID] = client
     }
@@ -102,7 +111,8 @@ package struct ForwardQueue {
                 target: request.replyTo,
                 ticket: request.ticket,
                 byteCount: request.bytes.readableBytes,
-                queuedAtTick: request.queuedAtTick
+                queuedAtTick: request.queuedAtTick,
+                hasWaited: request.hasWaited
             )
         )
         return request.ticket.map { $0.frame.bytes(after: $0.nextEnvelope().arguments) }
@@ -137,7 +147,7 @@ package struct ForwardQueue {
     package mutating func recall(at tick: Int) -> Bool {
         guard !isRecalled else { return false }
         isRecalled = inFlight.contains {
-            (tick - $0.queuedAtTick > 1 || $0.ticket?.hasWaited == true)
+            (tick - $0.queuedAtTick > 1 || $0.hasWaited)
                 && clients[$0.target.connection]?.hasGivenUp == true
         }
         return isRecalled

@@ -12,17 +12,21 @@ import StateMachine
 
 /// A numbered write, through all its attempts.
 package final class ForwardTicket {
+    enum State {
+        /// No attempt has run, so the write could start again with another number.
+        case open
+        /// A later write has named this one, which must keep its number.
+        case awaited
+        /// An attempt has ended without a result, and may have taken effect.
+        case inDoubt
+    }
+
+    var state = State.open
     var frame: RequestFrame
     /// `nil` until the write is sent.
     private(set) var number: UInt64?
-    /// Whether an attempt has ended without a result, and so may have taken effect.
-    var wasLost = false
-    /// Whether it had waited before this attempt, so that its recall must not.
-    var hasWaited = false
     /// The write that must have its receipt before this one runs.
     private(set) var predecessor: ForwardTicket?
-    /// Whether a later write has named this one, which must then keep its number.
-    private(set) var isAwaited = false
     private var envelope: Envelope
     /// `nil` for a proxy's write.
     private let numbers: ForwardNumbers?
@@ -44,7 +48,7 @@ package final class ForwardTicket {
 
     init(ofProxy envelope: Envelope, _ frame: RequestFrame) {
         (self.envelope, self.frame, numbers) = (envelope, frame, nil)
-        (number, wasLost) = (envelope.id.number, envelope.isRepeat)
+        (number, state) = (envelope.id.number, envelope.isRepeat ? .inDoubt : .open)
     }
 
     deinit { if let number { numbers?.close(number) } }
@@ -54,12 +58,12 @@ package final class ForwardTicket {
         let isComparable =
             other?.envelope.id.sender == envelope.id.sender && other?.numbers === numbers
         predecessor = isComparable ? other : nil
-        predecessor?.isAwaited = true
+        if predecessor?.state == .open { predecessor?.state = .awaited }
     }
 
     /// Returns the envelope for an attempt that is sent now.
     func nextEnvelope() -> Envelope {
-        envelope.isRepeat = wasLost
+        envelope.isRepeat = state == .inDoubt
         if let numbers {
             envelope.isRepeat = number != nil
             envelope.id.number = number ?? numbers.open()

@@ -15,7 +15,7 @@ package struct GroupRequest: Sendable {
     /// Ticks since the request arrived. They count against the timeout for finding a leader.
     package var ticksWaited: Int
     /// Where the client's previous write to this slot is, if that has no reply yet.
-    let predecessor: RequestStep.Place?
+    let predecessor: RequestStep.State?
     /// Whether a quorum has confirmed a barrier for this validation, while it was a lookup.
     var hasPassedBarrier = false
 

@@ -58,7 +58,13 @@ final class Forwarder {
             return complete([target], .busy)
         }
         if queue.isEmpty { lastProgress = reactor.ticks }
-        queue.append(forward.bytes, for: target, ticket: forward.ticket, at: reactor.ticks)
+        queue.append(
+            forward.bytes,
+            for: target,
+            ticket: forward.ticket,
+            hasWaited: forward.hasWaited,
+            at: reactor.ticks
+        )
         if case .idle = state { connect() }
         reactor.scheduleTurn()
     }

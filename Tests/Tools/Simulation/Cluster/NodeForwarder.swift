@@ -27,6 +27,7 @@ final class NodeForwarder {
             forward.bytes,
             for: forward.target,
             ticket: forward.ticket,
+            hasWaited: forward.hasWaited,
             at: node.view.ticks
         )
         node.scheduleTurn()
