@@ -11,10 +11,10 @@ struct ErrorReplyTests {
         #expect(lost.effect == .unknown)
         let noLeader = ErrorReply.noLeader("for slot 7")
         #expect(noLeader.text == "UNAVAILABLE no leader for slot 7; nothing was done")
-        #expect(noLeader.effect == .notDone && noLeader.isNotLeader)
+        #expect(noLeader.effect == .notDone && noLeader.failure == .noLeader)
         let part = ErrorReply.unknown("not all groups have answered", detail: noLeader.cause)
         #expect(part.text.hasSuffix("unknown (UNAVAILABLE no leader for slot 7)"))
-        #expect(part.effect == .unknown && !part.isNotLeader)
+        #expect(part.effect == .unknown && part.failure == .unknown)
     }
 
     @Test("a request that an error quotes cannot change its effect")

@@ -70,7 +70,7 @@ struct CallTests {
 
     /// The bytes are those that commit e5f5478 writes.
     @Test(
-        "levels 1 and 2 are written as the releases write them",
+        "a write of level 1 or 2 has the effect of its command, and is encoded as it was",
         arguments: [
             ("SET k v", [32, 0, 0, 0, 1, 0x6b, 1, 0x76]),
             ("SET k v XX GET KEEPTTL", [32, 2, 1, 1, 1, 0x6b, 1, 0x76]),
@@ -82,35 +82,17 @@ struct CallTests {
             ("PERSIST k", [37, 1, 0x6b]),
         ] as [(String, [UInt8])]
     )
-    func oldFormat(line: String, expected: [UInt8]) throws {
-        let old = try #require(try OldCall(call(line)))
-        #expect(encoded(old.encode) == expected)
-    }
-
-    @Test("a write has the same reply and effect in the old format")
-    func bothFormats() throws {
-        var random = SeededRandom(2)
-        var (new, old) = (Store(), Store())
-        var changes = 0
-        for _ in 0..<10_000 {
-            let call = randomWrite(&random)
-            let reply: RESPValue
-            switch Result(catching: { () throws(ErrorReply) in try OldCall(call) }) {
-            case .success(nil): continue
-            case .failure(let error): reply = RESPValue(error)
-            case .success(let converted?):
-                var reader = ByteReader(encoded(converted.encode))
-                let read = try OldCall(tag: try reader.readUInt8(), from: &reader)
-                let result = read.run(in: &old.keyspace)
-                reply = call.command.name == "setnx" ? OldCall.setnxReply(result) : result
-            }
-            let before = new.keyspace.records.digestSum
-            #expect(new.keyspace.apply(call) == reply)
-            #expect(new.keyspace.records.digestSum == old.keyspace.records.digestSum)
-            if new.keyspace.records.digestSum != before { changes += 1 }
-            new.pass(100)
-            old.pass(100)
+    func oldFormat(line: String, bytes: [UInt8]) throws {
+        var reader = ByteReader(bytes)
+        let old = try OldCall(tag: try reader.readUInt8(), from: &reader)
+        #expect(encoded(old.encode) == bytes)
+        for before in ["DEL k", "SET k old", "SET k old PX 500"] {
+            var (new, replayed) = (Store(), Store())
+            _ = new.keyspace.apply(call(before))
+            _ = replayed.keyspace.apply(call(before))
+            _ = new.keyspace.apply(call(line))
+            _ = old.run(in: &replayed.keyspace)
+            #expect(new.keyspace.records.digestSum == replayed.keyspace.records.digestSum)
         }
-        #expect(changes > 150)
     }
 }

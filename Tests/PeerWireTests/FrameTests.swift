@@ -8,7 +8,7 @@ import Testing
 struct FrameTests {
     @Test(
         "every kind of frame is decoded as it was encoded",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
+        arguments: [CodecVersion.v6, .v7]
     )
     func roundTrip(_ version: CodecVersion) throws {
         var buffer = encode(samples(version), version)
@@ -22,7 +22,7 @@ struct FrameTests {
 
     @Test(
         "a frame cut at any byte waits for the rest",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
+        arguments: [CodecVersion.v6, .v7]
     )
     func everySplit(_ version: CodecVersion) throws {
         let decoder = FrameDecoder(cluster: cluster)
@@ -41,7 +41,7 @@ struct FrameTests {
 
     @Test(
         "a stream split at any byte is decoded to the same frames",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
+        arguments: [CodecVersion.v6, .v7]
     )
     func everyCutOfTheStream(_ version: CodecVersion) throws {
         let frames = samples(version)
@@ -60,7 +60,7 @@ struct FrameTests {
         #expect(cuts > 600)
     }
 
-    @Test("every damaged byte is detected", arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6])
+    @Test("every damaged byte is detected", arguments: [CodecVersion.v6, .v7])
     func damagedBytes(_ version: CodecVersion) {
         let decoder = FrameDecoder(cluster: cluster)
         var random = SplitMix64(11)
@@ -89,11 +89,11 @@ struct FrameTests {
 
     @Test("a damaged length ends the connection after enough bytes")
     func damagedLength() throws {
-        let frame = samples(.v2)[1]
+        let frame = samples(.latest)[1]
         for flip in 0..<16 {
-            var stream = bytes([frame], .v2)
+            var stream = bytes([frame], .latest)
             stream[flip / 8] ^= 1 << UInt8(flip % 8)
-            for _ in 0..<1_500 { stream += bytes([frame], .v2) }
+            for _ in 0..<1_500 { stream += bytes([frame], .latest) }
             var buffer = ByteBuffer(bytes: stream)
             #expect(throws: DecodeError.self) { try decodeAll(&buffer) }
         }
@@ -101,7 +101,7 @@ struct FrameTests {
 
     @Test("a frame of another cluster is rejected, but its hello is returned")
     func otherCluster() throws {
-        var encoder = FrameEncoder(cluster: stranger, version: .v2)
+        var encoder = FrameEncoder(cluster: stranger, version: .latest)
         let decoder = FrameDecoder(cluster: cluster)
         for body in [Message.Body.timeoutNow, .heartbeatResponse(HeartbeatResponse(round: .none))] {
             var buffer = ByteBuffer()
@@ -113,15 +113,15 @@ struct FrameTests {
         }
         var buffer = ByteBuffer()
         encoder.encode(hello(cluster: stranger), to: NodeID(1), into: &buffer)
-        let expected = hello(cluster: stranger, version: .v1, incarnation: nil)
+        let expected = hello(cluster: stranger)
         #expect(try decoder.next(from: &buffer) == .hello(expected))
     }
 
     @Test("payloads are slices of their frame, not copies")
     func slices() throws {
         var found = 0
-        for frame in samples(.v2) {
-            var buffer = encode([frame], .v2)
+        for frame in samples(.latest) {
+            var buffer = encode([frame], .latest)
             guard
                 case .message(_, let message) = try FrameDecoder(cluster: cluster).next(
                     from: &buffer

@@ -40,16 +40,12 @@ private let append = Addressed(
 
 /// The output of a link in one turn: first the urgent bytes, then the others.
 private struct Turn {
-    var encoder: FrameEncoder
+    var encoder = FrameEncoder(cluster: cluster, version: .latest)
     var urgent = ByteBuffer()
     var buffer = ByteBuffer()
 
-    init(_ version: CodecVersion) {
-        encoder = FrameEncoder(cluster: cluster, version: version)
-    }
-
-    mutating func send(_ messages: [Addressed]) -> [Encoding] {
-        messages.map { encoder.encode($0.message, group: $0.group, into: &buffer) }
+    mutating func send(_ messages: [Addressed]) {
+        for one in messages { encoder.encode(one.message, group: one.group, into: &buffer) }
     }
 
     mutating func finish() throws -> (urgent: [Frame], others: [Frame]) {
@@ -68,9 +64,9 @@ struct HeartbeatTests {
     func oneFrame() throws {
         let beats = (0..<UInt16(300)).map(heartbeat)
         let answers = (300..<UInt16(500)).map(answer)
-        var turn = Turn(.v2)
+        var turn = Turn()
         let mixed = zip(beats, answers).flatMap { [$0, $1] } + beats.dropFirst(200)
-        #expect(turn.send(mixed) == Array(repeating: .deferred, count: 500))
+        turn.send(mixed)
         let (urgent, others) = try turn.finish()
         #expect(others.isEmpty)
         #expect(urgent.count == 1)
@@ -83,79 +79,47 @@ struct HeartbeatTests {
         #expect(messages(of: .heartbeats(heartbeats)) == beats + answers)
     }
 
-    @Test("one frame for a thousand groups is far smaller than a frame each")
-    func size() throws {
-        var sizes: [Int] = []
-        for version in [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6] {
-            var turn = Turn(version)
-            _ = turn.send((0..<UInt16(1_000)).map(heartbeat))
-            turn.encoder.finishTurn(into: &turn.urgent)
-            sizes.append(turn.urgent.readableBytes)
-        }
-        #expect(sizes[1] * 4 < sizes[0])
-    }
-
-    @Test(
-        "a heartbeat leaves before the appends of its turn",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
-    )
-    func beforeAppends(_ version: CodecVersion) throws {
-        var turn = Turn(version)
-        #expect(turn.send([append, heartbeat(4), append]) == [.written, .deferred, .written])
+    @Test("a heartbeat leaves before the appends of its turn")
+    func beforeAppends() throws {
+        var turn = Turn()
+        turn.send([append, heartbeat(4), append])
         let (urgent, others) = try turn.finish()
         #expect(urgent.flatMap(messages) == [heartbeat(4)])
         #expect(others.flatMap(messages) == [append, append])
     }
 
-    @Test("in version 1 each heartbeat is a separate message")
-    func versionOne() throws {
-        let all = (0..<UInt16(40)).map(heartbeat) + (0..<UInt16(30)).map(answer)
-        var turn = Turn(.v1)
-        _ = turn.send(all)
-        let (urgent, _) = try turn.finish()
-        #expect(urgent == all.map { .message($0.group, $0.message) })
-    }
-
     @Test("kept heartbeats are written once, at the end of their turn")
     func turns() throws {
-        var turn = Turn(.v2)
-        _ = turn.send([heartbeat(1)])
+        var turn = Turn()
+        turn.send([heartbeat(1)])
         #expect(try turn.finish().urgent.flatMap(messages) == [heartbeat(1)])
-        _ = turn.send([append])
+        turn.send([append])
         #expect(try turn.finish().urgent.isEmpty)
-        _ = turn.send([heartbeat(2)])
+        turn.send([heartbeat(2)])
         #expect(try turn.finish().urgent.flatMap(messages) == [heartbeat(2)])
     }
 
     @Test("heartbeats of an ended connection are dropped")
     func dropped() throws {
-        var turn = Turn(.v2)
-        _ = turn.send([heartbeat(1), answer(2)])
+        var turn = Turn()
+        turn.send([heartbeat(1), answer(2)])
         turn.encoder.discardDeferred()
         #expect(try turn.finish().urgent.isEmpty)
-    }
-
-    @Test("a version change within a turn applies to its heartbeats")
-    func versionChange() throws {
-        var turn = Turn(.v1)
-        _ = turn.send([heartbeat(1), heartbeat(2)])
-        turn.encoder.version = .v2
-        #expect(try turn.finish().urgent.count == 1)
     }
 
     @Test("no heartbeat is lost if there are too many for a frame, or another pair of nodes")
     func overflow() throws {
         let count = UInt16(Limits.heartbeatsMax)
         let all = (0..<count + 2).map(heartbeat)
-        var turn = Turn(.v2)
-        _ = turn.send(all)
+        var turn = Turn()
+        turn.send(all)
         let (urgent, others) = try turn.finish()
         #expect(others.flatMap(messages) == Array(all.prefix(Int(count))))
         #expect(urgent.flatMap(messages) == Array(all.suffix(2)))
 
         var other = heartbeat(1)
         other.message.to = NodeID(7)
-        _ = turn.send([heartbeat(0), other])
+        turn.send([heartbeat(0), other])
         let (last, early) = try turn.finish()
         #expect(early.flatMap(messages) == [heartbeat(0)])
         #expect(last.flatMap(messages) == [other])

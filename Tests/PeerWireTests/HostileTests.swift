@@ -13,9 +13,9 @@ private func head(_ writer: inout ByteWriter, term: UInt64 = 9, tag: UInt8) {
     writer.write(tag)
 }
 
-/// Returns a message frame of version 2 with these numbers as its body.
+/// Returns a message frame with these numbers as its body, in the version without a time.
 private func numbers(tag: UInt8, _ values: [UInt64], term: UInt64 = 9) -> ByteBuffer {
-    crafted(version: 2, kind: 2) { writer in
+    crafted(version: 1, kind: 2) { writer in
         head(&writer, term: term, tag: tag)
         for value in values { writer.writeVarint(value) }
     }
@@ -97,7 +97,7 @@ struct HostileTests {
     @Test("a malformed or too long membership entry is rejected")
     func memberships() {
         func entry(_ length: UInt64, _ bytes: [UInt8]) -> ByteBuffer {
-            crafted(version: 2, kind: 2) { writer in
+            crafted(version: 1, kind: 2) { writer in
                 head(&writer, tag: 5)
                 for value in [0, 1, 0, 1, 4] as [UInt64] { writer.writeVarint(value) }
                 writer.write(UInt8(2))
@@ -125,7 +125,7 @@ struct HostileTests {
         let entry = Entry(term: Term(1), index: LogIndex(1), content: .membership(largest))
         let request = AppendRequest(previous: .origin, entries: [entry], commit: .zero)
         let frame = Frame.message(GroupID(0), message(.appendRequest(request)))
-        var buffer = encode([frame], .v2)
+        var buffer = encode([frame], .latest)
         #expect(try FrameDecoder(cluster: cluster).next(from: &buffer) == frame)
     }
 
@@ -133,7 +133,7 @@ struct HostileTests {
     func chunks() {
         func chunk(offset: UInt64, isLast: UInt8 = 0, length: UInt64, bytes: [UInt8]) -> ByteBuffer
         {
-            crafted(version: 2, kind: 2) { writer in
+            crafted(version: 1, kind: 2) { writer in
                 head(&writer, tag: 10)
                 writer.writeVarint(3)
                 writer.writeVarint(700)
@@ -163,16 +163,17 @@ struct HostileTests {
     func heartbeats() {
         func frame(_ values: [UInt64]) -> DecodeError? {
             refusal(
-                crafted(version: 2, kind: 3) { writer in
+                crafted(version: 7, kind: 3) { writer in
                     for value in values { writer.writeVarint(value) }
                 }
             )
         }
         let limit = UInt64(1) << 62
-        // Sender, receiver, one beat (group, term, commit, round), one answer (group, term, round).
-        let whole = [1, 2, 1, 65_535, limit, limit, limit, 1, 65_535, limit, limit]
+        // Sender, receiver, one beat (group, term, commit, round, lease, time), one answer (group,
+        // term, round, room), no reads.
+        let whole = [1, 2, 1, 65_535, limit, limit, limit, 0, 0, 1, 65_535, limit, limit, 0, 0]
         #expect(frame(whole) == nil)
-        for index in [4, 5, 6, 9, 10] {
+        for index in [4, 5, 6, 11, 12] {
             var values = whole
             values[index] = limit + 1
             guard case .invalid = frame(values) else {
@@ -180,7 +181,7 @@ struct HostileTests {
                 continue
             }
         }
-        for index in [3, 8] {
+        for index in [3, 10] {
             var values = whole
             values[index] = 65_536
             #expect(frame(values) == .tooLarge(65_536))
@@ -190,13 +191,13 @@ struct HostileTests {
         #expect(frame([1, 2, 0, many]) == .tooLarge(Int(many)))
         #expect(frame([1, 2, many - 1]) == .truncated)
         #expect(frame([1, 2, 0, many - 1]) == .truncated)
-        #expect(frame([1, 2, 0, 0]) == nil)
-        #expect(frame([1, 2, 0, 0, 0]) == .trailingBytes(1))
+        #expect(frame([1, 2, 0, 0, 0]) == nil)
+        #expect(frame([1, 2, 0, 0, 0, 0]) == .trailingBytes(1))
     }
 
     @Test(
         "random changes with a valid checksum are an error or a frame, never a trap",
-        arguments: [CodecVersion.v1, .v2, .v3, .v4, .v5, .v6]
+        arguments: [CodecVersion.v6, .v7]
     )
     func fuzz(_ version: CodecVersion) throws {
         let decoder = FrameDecoder(cluster: cluster)
@@ -230,7 +231,7 @@ struct HostileTests {
         var decoded = 0
         for _ in 0..<40_000 {
             let kind = UInt8(2 + random.below(2))
-            var buffer = crafted(version: 2, kind: kind) { writer in
+            var buffer = crafted(version: kind == 2 ? 1 : 7, kind: kind) { writer in
                 if kind == 2 { head(&writer, tag: UInt8(random.below(14))) }
                 for _ in 0..<random.below(24) {
                     // With small numbers, counts and tags are often valid, so that decoding gets

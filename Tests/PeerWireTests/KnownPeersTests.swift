@@ -3,8 +3,6 @@ import PeerWire
 import RaftCore
 import Testing
 
-private func disk(_ bits: UInt64) -> Incarnation? { Incarnation(rawValue: bits) }
-
 private let own = hello(1, incarnation: disk(0x1111))
 
 /// Returns a table with nodes 2, 3 and 300.
@@ -43,8 +41,8 @@ struct KnownPeersTests {
     func otherDisk() throws {
         var peers = known()
         let before = peers
-        let was = try #require(disk(0xaaaa))
-        let now = try #require(disk(0xbbbb))
+        let was = disk(0xaaaa)
+        let now = disk(0xbbbb)
         let refusal = Admission.Refusal.otherIncarnation(NodeID(3), was: was, now: now)
         for _ in 0..<3 {
             #expect(peers.admit(hello(3, incarnation: now)) == .refused(refusal))
@@ -57,15 +55,24 @@ struct KnownPeersTests {
         )
     }
 
-    @Test("the first release is refused from the second cluster level on")
-    func levels() {
-        var peers = known()
-        #expect(peers.admit(hello(2, incarnation: disk(0x2222))) == .known)
-        peers.level = .latest
-        let refusal = Admission.Refusal.firstLevelOnly(NodeID(2), groups: .latest)
-        #expect(peers.admit(hello(2, incarnation: disk(0x2222))) == .refused(refusal))
-        let later = hello(2, level: .latest, incarnation: disk(0x2222))
-        #expect(peers.admit(later) == .known)
+    @Test(
+        "an older release is admitted only if it is the previous one, and the data has its level",
+        arguments: 1...ClusterLevel.latest.rawValue
+    )
+    func levels(data: UInt8) {
+        for release in 1...ClusterLevel.latest.rawValue + 1 {
+            var peers = known()
+            peers.level = ClusterLevel(rawValue: data)
+            let greeting = hello(2, level: .init(rawValue: release), incarnation: disk(0x2222))
+            let expected: Admission =
+                switch (release, data) {
+                case (7..., _), (6, 6): .known
+                case (_, 7): .refused(.previousRelease(NodeID(2)))
+                default: .refused(.belowFloor(NodeID(2)))
+                }
+            #expect(peers.admit(greeting) == expected, "release \(release)")
+        }
+        #expect(Admission.Refusal.belowFloor(NodeID(2)).reason.contains("stop all nodes"))
     }
 
     @Test("only nodes whose data has the same origin accept each other")
@@ -83,10 +90,6 @@ struct KnownPeersTests {
             let admission = peers.admit(hello(2, origin: peer))
             let refusal = Admission.Refusal.otherOrigin(NodeID(2), peer: peer, own: own)
             #expect(admission == (fits ? .new : .refused(refusal)), "\(own) \(peer)")
-            // A release without incarnations cannot bypass the check.
-            peers = KnownPeers(own: hello(1, origin: own))
-            let silent = peers.admit(hello(2, incarnation: nil, origin: peer))
-            #expect(silent == (fits ? .known : .refused(refusal)), "\(own) \(peer)")
         }
     }
 
@@ -102,7 +105,7 @@ struct KnownPeersTests {
         #expect(peers.admit(hello(4, origin: other)) == .refused(refusal))
     }
 
-    @Test("a known peer can return with a release that does not send its origin")
+    @Test("a known peer may lack the record of its origin")
     func silentOrigin() {
         let (one, other) = (DataOrigin.restored(state: 7), DataOrigin.restored(state: 8))
         var peers = KnownPeers(own: hello(1, origin: one))
@@ -131,18 +134,6 @@ struct KnownPeersTests {
         }
     }
 
-    @Test("an old release is accepted as long as no incarnation is stored for it")
-    func oldRelease() throws {
-        var peers = KnownPeers(own: own)
-        let old = hello(2, version: .v1, incarnation: nil)
-        #expect(peers.admit(old) == .known)
-        #expect(peers.count == 0, "there is nothing to remember")
-        #expect(peers.admit(hello(2, incarnation: disk(7))) == .new, "it was upgraded")
-        let was = try #require(disk(7))
-        let refusal = Admission.Refusal.missingIncarnation(NodeID(2), was: was)
-        #expect(peers.admit(old) == .refused(refusal))
-    }
-
     @Test("refused peers are not stored")
     func strangers() {
         var peers = known()
@@ -152,7 +143,6 @@ struct KnownPeersTests {
             peers.admit(hello(9, groupCount: 13)) == .refused(.otherGroupCount(peer: 13, own: 12))
         )
         #expect(peers.admit(own) == .refused(.ownID(NodeID(1))))
-        #expect(peers.admit(hello(1, incarnation: nil)) == .refused(.ownID(NodeID(1))))
         #expect(peers == before)
     }
 
@@ -247,15 +237,13 @@ struct KnownPeersTests {
 
     @Test("a refusal says what is wrong and what to do")
     func reasons() throws {
-        let was = try #require(disk(0xaaaa))
-        let now = try #require(disk(.max))
+        let was = disk(0xaaaa)
+        let now = disk(.max)
         let lost = Admission.Refusal.otherIncarnation(NodeID(3), was: was, now: now).reason
         #expect(lost.hasPrefix("node 3 came back with another disk: "))
         #expect(lost.contains("000000000000aaaa and is ffffffffffffffff"))
         #expect(lost.contains("a new id that replaces 3: 'holdfast members replace'"))
         #expect(!lost.contains("\n"))
-        let silent = Admission.Refusal.missingIncarnation(NodeID(3), was: was).reason
-        #expect(silent.contains("older release"))
         #expect(Admission.Refusal.otherCluster.reason.contains("'cluster-id'"))
         let origins: [DataOrigin] = [.bootstrapped, DataOrigin.restored(state: 7), .joining]
         for (peer, own) in [(0, 1), (1, 0), (1, 1)] {

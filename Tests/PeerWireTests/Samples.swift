@@ -8,22 +8,25 @@ import RaftCore
 
 let cluster = ClusterID(high: 0x0123_4567_89ab_cdef, low: 42)
 let stranger = ClusterID(high: 1, low: 2)
-let incarnation = Incarnation(rawValue: 0xfedc_ba98_0000_0007)
+let incarnation = disk(0xfedc_ba98_0000_0007)
+
+func disk(_ bits: UInt64) -> Incarnation {
+    guard let incarnation = Incarnation(rawValue: bits) else { preconditionFailure("0 is none") }
+    return incarnation
+}
 
 func hello(
     _ node: UInt64 = 2,
     cluster: ClusterID = cluster,
     groupCount: UInt16 = 12,
-    version: CodecVersion = .v2,
-    level: ClusterLevel = .first,
-    incarnation: Incarnation? = incarnation,
+    level: ClusterLevel = .latest,
+    incarnation: Incarnation = incarnation,
     origin: DataOrigin = .bootstrapped
 ) -> Hello {
     Hello(
         cluster: cluster,
         node: NodeID(node),
         groupCount: groupCount,
-        version: version,
         level: level,
         incarnation: incarnation,
         origin: origin
@@ -48,8 +51,8 @@ let membership = Membership(
     highestID: NodeID(1 << 41)
 )
 
-/// Returns every body that version 1 can encode, with small, large and empty contents.
-func bodiesOfVersionOne() -> [Message.Body] {
+/// Returns the bodies of plain Raft, with small, large and empty contents.
+func raftBodies() -> [Message.Body] {
     let entries = [
         Entry(term: Term(3), index: LogIndex(701), content: .noop),
         Entry(term: Term(3), index: LogIndex(702), content: .command([1, 2, 3])),
@@ -76,8 +79,8 @@ func bodiesOfVersionOne() -> [Message.Body] {
     ]
 }
 
-/// Returns every body that only version 2 can encode.
-func bodiesOfVersionTwo() -> [Message.Body] {
+/// Returns the bodies for members, snapshots and repairs.
+func repairBodies() -> [Message.Body] {
     let entries = [
         Entry(term: Term(4), index: LogIndex(701), content: .membership(membership)),
         Entry(term: Term(4), index: LogIndex(702), content: .command([1])),
@@ -99,8 +102,8 @@ func bodiesOfVersionTwo() -> [Message.Body] {
     ]
 }
 
-/// Returns every body that only version 3 can encode.
-func bodiesOfVersionThree() -> [Message.Body] {
+/// Returns the bodies for reads.
+func readBodies() -> [Message.Body] {
     [
         .heartbeat(
             Heartbeat(commit: LogIndex(5), round: ReadRound(rawValue: 7), isForLease: false)
@@ -113,45 +116,38 @@ func bodiesOfVersionThree() -> [Message.Body] {
 
 /// Returns one frame of every kind, as `version` encodes it.
 func samples(_ version: CodecVersion) -> [Frame] {
-    var bodies = bodiesOfVersionOne() + (version == .v1 ? [] : bodiesOfVersionTwo())
-    if version >= .v3 { bodies += bodiesOfVersionThree() }
-    let greeting = version == .v1 ? hello(version: .v1, incarnation: nil) : hello()
-    let messages = bodies.map { body in
-        let frame = Frame.message(GroupID(11), message(body))
-        return version == .v1 ? frame : coalesced(frame)
+    let messages = (raftBodies() + repairBodies() + readBodies()).map {
+        coalesced(.message(GroupID(11), message($0)))
     }
-    return [.hello(greeting)] + messages + (version == .v1 ? [] : notices)
-        + (version < .v3 ? [] : [placedNotice(version)]) + (version < .v5 ? [] : [vitals(version)])
-        + (version < .v6 ? [] : timedFrames())
+    let notices = (notices + [placedNotice()]).map { notice in
+        var notice = notice
+        if version >= .v7 { notice.consent = notice.isLowOnSpace ? .held : .given }
+        return Frame.notice(notice)
+    }
+    return [.hello(hello())] + messages + notices + [vitals()] + timedFrames()
 }
 
-private func vitals(_ version: CodecVersion) -> Frame {
+private func vitals() -> Frame {
     var vitals = Vitals()
-    (vitals.process, vitals.standing, vitals.ailment) = (.max - 1, .unfit, .slowDisk)
+    (vitals.process, vitals.standing, vitals.ailment) = (.max - 1, .onProbation, .slowDisk)
     (vitals.stalledMilliseconds, vitals.diskMilliseconds) = (7, Vitals.millisecondsMax)
     (vitals.complaints, vitals.suspects) = ([NodeID(2), NodeID(300)], [NodeID(4)])
     (vitals.doubts, vitals.writeMilliseconds) = ([NodeID(5)], 200)
-    vitals.hasSymptom = version < .v6
-    if version >= .v6 {
-        (vitals.standing, vitals.fillsLink) = (.onProbation, true)
-        vitals.recentSuspects = [NodeID(4)]
-    }
+    (vitals.fillsLink, vitals.recentSuspects) = (true, [NodeID(4)])
     return .vitals(vitals, from: NodeID(1), to: NodeID(2))
 }
 
 private let notices = [true, false].map { isShort in
-    Frame.notice(
-        Notice(
-            from: NodeID(1),
-            to: NodeID(300),
-            isLowOnSpace: isShort,
-            time: 1_797_547_000_000,
-            recordedIncarnation: isShort ? nil : Incarnation(rawValue: 0xfedc_ba98_0000_0007)
-        )
+    Notice(
+        from: NodeID(1),
+        to: NodeID(300),
+        isLowOnSpace: isShort,
+        time: 1_797_547_000_000,
+        recordedIncarnation: isShort ? nil : Incarnation(rawValue: 0xfedc_ba98_0000_0007)
     )
 }
 
-private func placedNotice(_ version: CodecVersion) -> Frame {
+private func placedNotice() -> Notice {
     var notice = Notice(
         from: NodeID(1),
         to: NodeID(2),
@@ -160,23 +156,21 @@ private func placedNotice(_ version: CodecVersion) -> Frame {
         recordedIncarnation: nil
     )
     (notice.isMemoryFull, notice.founders) = (true, 0xdead_beef)
-    if version >= .v4 {
-        notice.ports = Notice.Ports(cluster: 1, standalone: 300, peer: 65_535)
-        notice.applicationBytes = [0, 1 << 40]
-    }
+    notice.ports = Notice.Ports(cluster: 1, standalone: 300, peer: 65_535)
+    notice.applicationBytes = [0, 1 << 40]
     notice.leads = [nil, LogPosition(term: Term(7), index: LogIndex(900))].map {
         Notice.Lead(
             group: GroupID(300),
             term: Term(7),
-            level: .third,
+            level: .floor,
             excludedAt: $0,
             events: [1, 70_000]
         )
     }
-    return .notice(notice)
+    return notice
 }
 
-/// Returns the frame in which version 2 sends a single heartbeat.
+/// Returns the frame in which a single heartbeat is sent.
 private func coalesced(_ frame: Frame) -> Frame {
     guard case .message(let group, let message) = frame else { return frame }
     var heartbeats = Heartbeats(from: message.from, to: message.to)
@@ -216,7 +210,7 @@ func encode(_ frames: [Frame], _ version: CodecVersion) -> ByteBuffer {
             encoder.encode(hello, to: NodeID(300), into: &buffer)
         }
         if case .notice(let notice) = frame {
-            _ = encoder.encode(notice, into: &buffer)
+            encoder.encode(notice, into: &buffer)
         }
         if case .vitals(let vitals, let from, let to) = frame {
             encoder.encode(vitals, from: from, to: to, into: &buffer)

@@ -24,18 +24,23 @@ struct ProxyTests {
         #expect(bench.link.requests() == ["GET a"] && client.text() == ":1\r\n:2\r\n:3\r\n")
     }
 
-    @Test("below level 6 a write goes alone, and is repeated only if it has certainly not run")
-    func olderLevel() {
-        let bench = ProxyBench(level: .fifth)
-        let client = bench.client(sending: "SET a 1\r\nSET a 2\r\n")
-        #expect(bench.link.requests() == ["SET a 1"])
-        bench.link.receive("-UNAVAILABLE no leader; nothing was done\r\n")
+    @Test("the code of an error decides whether a write goes elsewhere, and no client sees it")
+    func codes() {
+        let bench = ProxyBench()
+        let client = bench.client(sending: "SET a 1\r\n")
+        #expect(bench.link.requests() == ["#0 SET a 1"])
+        bench.link.receive("-UNAVAILABLE in other words [holdfast:unknown]\r\n")
         bench.tick()
-        #expect(bench.link.requests() == ["SET a 1"])
-        bench.link.breaks()
-        bench.tick()
-        #expect(client.text().contains("the outcome is unknown"))
-        #expect(bench.link.requests() == ["SET a 2"])
+        #expect(bench.link.requests() == ["#0! SET a 1"])
+        let scripts = "-UNAVAILABLE no leader; nothing was done"
+        bench.link.receive(scripts + " [holdfast:decided]\r\n")
+        #expect(client.text() == scripts + "\r\n")
+    }
+
+    @Test("a cluster below the floor is not ready, and the reason names the remedy")
+    func belowFloor() {
+        #expect(ProxyBench(level: .floor).proxy.unreadyReason == nil)
+        #expect(ProxyBench(level: .first).proxy.unreadyReason?.contains("finalize") == true)
     }
 
     @Test("a write goes without a number after the cluster has refused one")

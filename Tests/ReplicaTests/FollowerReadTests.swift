@@ -24,9 +24,8 @@ struct FollowerReadTests {
         }
 
         mutating func ask(_ request: Request = .read) -> RequestToken {
-            let (token, ids) = (group.answers.ask(request, at: follower), group.ids)
+            let token = group.answers.ask(request, at: follower)
             group.turn(follower) { replica, effects in
-                for id in ids { replica.setLevel(.latest, of: id) }
                 replica.submitAtFollower(request, token, into: &effects)
             }
             return token
@@ -199,16 +198,5 @@ struct FollowerReadTests {
         scene.group.elect()
         scene.group.tickAll()
         #expect(scene[token] != nil && scene[token]?.target != leader)
-    }
-
-    @Test
-    func aLeaderOfAnEarlierReleaseIsNotAsked() {
-        var scene = Scene()
-        let (token, leader) = (scene.group.answers.ask(.read, at: scene.follower), scene.leader)
-        scene.group.turn(scene.follower) { replica, effects in
-            replica.setLevel(.second, of: leader)
-            replica.submitAtFollower(.read, token, into: &effects)
-        }
-        #expect(scene[token]?.target == leader && scene.group.network.isEmpty)
     }
 }

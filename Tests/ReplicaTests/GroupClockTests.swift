@@ -168,17 +168,4 @@ struct GroupClockTests {
         group.tickAll(count: 3)
         #expect(group.publications[node] == 1)
     }
-
-    @Test("the followers of an earlier release keep a clock, which does not jump with the hosts'")
-    func earlierRelease() {
-        var group = Group()
-        let leader = group.elect()
-        let next = group.followers(of: leader)[0]
-        group.members[group.index(of: next)].replica.groupClock = GroupClock()
-        group.turn(next) { replica, _ in replica.setLevel(.fifth, of: leader) }
-        group.members[group.index(of: next)].ahead = .seconds(86_400)
-        group.advance(by: .seconds(1))
-        group.turn(next) { _, _ in }
-        #expect(group[next].time == group.now.advanced(by: .seconds(1)))
-    }
 }

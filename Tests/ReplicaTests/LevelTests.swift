@@ -29,75 +29,77 @@ struct LevelTests {
         group.ids.map { group[$0].machine.level }
     }
 
-    @Test("Redis commands are logged in the old format until level 3, and invalid ones not at all")
-    func formats() throws {
+    private static func pass(_ group: inout Group, ticks: Int = 15) {
+        group.tickAll(count: ticks)
+        group.settle()
+    }
+
+    /// Returns a group at level 3, whose members all meet an older release at the last node.
+    private static func outdated() -> (group: Group, leader: NodeID, old: NodeID) {
+        var group = Group(level: .third)
+        let old = group.ids[2]
+        group.crash(old)
+        for id in group.ids.prefix(2) {
+            group.turn(id) { replica, _ in replica.setLevel(.first, of: old) }
+        }
+        let leader = group.elect()
+        return (group, leader, old)
+    }
+
+    @Test("below the floor, requests wait, and no entry is logged while an older member connects")
+    func belowFloor() {
+        var (group, leader, _) = Self.outdated()
+        Self.pass(&group)
+        let last = group[leader].raft.log.last
+        let tokens = group.submit([.write(store("a")), .read], at: leader)
+        let follower = group.ids[0] == leader ? group.ids[1] : group.ids[0]
+        group.turn(leader) { replica, _ in
+            let nobody = Requester(user: [], address: [])
+            let isQueued = replica.report([SessionEvent(.backupTaken, of: [], by: nobody)])
+            #expect(!isQueued)
+        }
+        Self.pass(&group, ticks: 40)
+        #expect(group.answers.words(tokens) == [.noLeader, .noLeader])
+        #expect(!group[follower].readsAtFollower)
+        #expect(group[leader].raft.log.last == last && group[leader].machine.level == .third)
+    }
+
+    @Test("a leader raises its group to the floor although a node is down, and then serves")
+    func floor() {
+        var (group, leader, old) = Self.outdated()
+        Self.pass(&group)
+        let tokens = group.submit([.write(store("a")), .read], at: leader)
+        group.turn(leader) { replica, _ in replica.setLevel(nil, of: old) }
+        group.settle()
+        #expect(group.answers.words(tokens) == [.applied, .readable])
+        group.restart(old)
+        group.rest()
+        expectEqualMachines(&group)
+        #expect(Self.levels(group) == [.floor, .floor, .floor])
+    }
+
+    @Test("a due rise waits for all members, is an audit event, and is followed by a snapshot")
+    func rise() {
         var (group, leader) = Self.group()
         Self.greet(&group, leader, [.latest, .latest])
-        for level in [ClusterLevel.first, .second, .third] {
-            if level > .first { #expect(group.write(.raiseLevel(level), at: leader) == .ok) }
-            #expect(group.write(store("a", "\(level)"), at: leader) == .reply(.ok))
-            let last = group[leader].raft.log.last.index
-            guard case .command(let payload) = group[leader].raft.log[last].content else {
-                Issue.record("the write is not the last entry")
-                return
-            }
-            var entry = try EntryPayload(decoding: payload)
-            #expect(try entry.next()?.level == (level == .third ? .third : .first))
-            #expect(
-                group.write(redis("SET", "a", "b", "EX"), at: leader) == .reply(RESPValue(.syntax))
-            )
-            #expect((group[leader].raft.log.last.index == last) == (level < .third))
-            #expect(group[leader].machine.get(key("a")) == bytes("\(level)"))
+        Self.pass(&group)
+        #expect(Self.levels(group) == [.floor, .floor, .floor])
+        for levels in [[.latest, nil], [.floor, .latest], [.latest, .latest]] as [[ClusterLevel?]] {
+            #expect(Self.levels(group) == [.floor, .floor, .floor])
+            Self.greet(&group, leader, levels)
+            group.turn(leader) { replica, _ in replica.isRiseDue = true }
+            Self.pass(&group)
         }
-    }
-
-    @Test("a command of level 4 is not logged at level 3, even if it was forwarded")
-    func fourth() throws {
-        var (group, leader) = Self.group()
-        Self.greet(&group, leader, [.third, .third])
-        #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
-        var transaction = Transaction()
-        for call in store("a").calls + redis("LLEN", "b").calls { try transaction.add(call) }
-        let commands = [
-            redis("IMPORT.DROP", "a", "own"), redis("RPUSH", "a", "1"), .transaction(transaction),
-            .script(transaction, reply: []), .sessionKeys(.remove(SessionKeyRule(prefix: [1]))),
-        ]
-        let id = ForwardID(sender: 1, number: 1, oldest: 1, lane: 0)
-        for command in commands + commands.map({ .forwarded($0, id) }) {
-            let token = group.submit(.write(command), at: leader)
-            group.settle()
-            if case .levelTooLow(needed: .fourth)? = group.answers[token]?.answer { continue }
-            Issue.record("\(command) was not refused")
-        }
-    }
-
-    @Test("writes that wait for memory while the level rises stay readable for 0.3.0")
-    func fullMemory() {
-        var (group, leader) = Self.group()
-        Self.greet(&group, leader, [.fourth, .fourth])
-        let value = String(repeating: "v", count: 2_000)
-        group.write(store("old", value), at: leader)
-        let bytes = group[leader].machine.memoryBytes + 100
-        group.turn(leader) { replica, _ in replica.memoryLimit = MemoryLimit(bytes: bytes) }
-        let writes = [.raiseLevel(.fourth), store("new", value), store("old", value)]
-        let tokens = group.submit(writes.map { .write($0) }, at: leader)
-        group.settle()
-        #expect(group.answers.words(tokens) == [.applied, .applied, .applied])
-        let log = group[leader].raft.log
-        let commands = log.slice(after: log.base.index, through: log.last.index).flatMap {
-            entry -> [Command] in
-            if case .command(let payload) = entry.content {
-                EntryPayload.decode(payload).commands
-            } else {
-                []
-            }
-        }
-        #expect(commands.count { if case .oldCall = $0 { true } else { false } } == 3)
+        #expect(Self.levels(group) == [.latest, .latest, .latest])
+        let events = group[leader].machine.eventBatch(after: nil, limit: 100, .all)?.events ?? []
+        #expect(events.count { $0.kind == .levelRaised } == 1)
+        for member in group.members { #expect(group.decoded(member.snapshot)?.level == .latest) }
     }
 
     @Test("a write in the old format is applied with the limit that 0.3.0 has given it")
     func limitedOldCall() throws {
-        let old = Command.oldCall(try #require(try OldCall(store("a", "1").calls[0])))
+        var reader = ByteReader([0, 0, 0, 1, 97, 1, 49])
+        let old = Command.oldCall(try OldCall(tag: 32, from: &reader))
         let commands = [0, 1_000].map { Command.limited(old, GrowthLimit(added: $0)) }
         let decoded = EntryPayload.decode(EntryPayload.encode(time: .zero, commands)[...])
         var machine = StateMachine(seed: HashSeed(low: 1, high: 2), level: .fourth)
@@ -105,17 +107,12 @@ struct LevelTests {
         #expect(outcomes == [.refused(.noMemory), .reply(.ok)])
     }
 
-    @Test("a leader logs no entry that cannot be decoded, or that is above the level")
+    @Test("a leader logs no entry that cannot be decoded")
     func unreadable() {
         var (group, leader) = Self.group()
-        Self.greet(&group, leader, [.third, .third])
-        #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
         let last = group[leader].raft.log.last
         let nobody = Requester(user: [], address: [])
         let token = group.submit(.write(.audited(store("a"), by: nobody)), at: leader)
-        group.turn(leader) { replica, _ in
-            _ = replica.report([SessionEvent(.backupTaken, of: [], by: nobody)])
-        }
         group.settle()
         if case .refused? = group.answers[token]?.answer {
         } else {
@@ -125,29 +122,13 @@ struct LevelTests {
         #expect(group.write(store("a"), at: leader) == .reply(.ok))
     }
 
-    @Test("APPEND needs level 3")
-    func append() throws {
-        var (group, leader) = Self.group()
-        let refused = group.submit(.write(redis("APPEND", "a", "x")), at: leader)
-        group.settle()
-        guard case .levelTooLow(needed: .third)? = group.answers[refused]?.answer else {
-            Issue.record("APPEND was not refused")
-            return
-        }
-        Self.greet(&group, leader, [.latest, .latest])
-        #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
-        _ = group.submit(Array(repeating: .write(redis("APPEND", "a", "x")), count: 64), at: leader)
-        group.settle()
-        #expect(group[leader].machine.get(key("a"))?.count == 64)
-    }
-
     @Test("the level only rises if every member has a link and supports it")
     func raise() throws {
         var (group, leader) = Self.group()
         let followers = group.followers(of: leader)
         let lacking: [([ClusterLevel?], [NodeID])] = [
             ([nil, nil], followers), ([.latest, nil], [followers[1]]),
-            ([.first, .latest], [followers[0]]),
+            ([.floor, .latest], [followers[0]]),
         ]
         for (levels, expected) in lacking {
             Self.greet(&group, leader, levels)
@@ -159,33 +140,11 @@ struct LevelTests {
             }
             #expect(nodes == expected)
         }
-        #expect(Self.levels(group) == [.first, .first, .first])
+        #expect(Self.levels(group) == [.floor, .floor, .floor])
         Self.greet(&group, leader, [.latest, .latest])
         #expect(group.write(.raiseLevel(.latest), at: leader) == .ok)
         expectEqualMachines(&group)
         #expect(Self.levels(group) == [.latest, .latest, .latest])
-    }
-
-    @Test(
-        "at the first level the log omits the requesting user, so that old members can read it"
-    )
-    func askers() {
-        var (group, leader) = Self.group()
-        let requester = Requester(user: Array("root".utf8), address: Array("192.0.2.7".utf8))
-        func set(_ revision: UInt64) -> Command {
-            .audited(.setPolicy(SessionPolicy(name: [1], revision: revision)), by: requester)
-        }
-        func events() -> [SessionEvent] {
-            group[leader].machine.eventBatch(after: nil, limit: 100, .all)?.events
-                .filter { !$0.kind.isSessionEvent } ?? []
-        }
-        #expect(group.write(set(1), at: leader) == .ok)
-        #expect(group[leader].machine.policyList.count == 1 && events().isEmpty)
-        Self.greet(&group, leader, [.latest, .latest])
-        #expect(group.write(.audited(.raiseLevel(.latest), by: requester), at: leader) == .ok)
-        #expect(group.write(set(2), at: leader) == .ok)
-        #expect(events().map(\.kind) == [.levelRaised, .policySet])
-        expectEqualMachines(&group)
     }
 
     @Test("a membership change is logged as an event if it starts")
@@ -237,65 +196,27 @@ struct LevelTests {
         #expect(group.answers.words([token]) == [.levelUnsupported])
     }
 
-    @Test("the level rises automatically in a new cluster, once all members are connected")
-    func newCluster() {
-        var group = Group()
-        for id in group.ids { group.turn(id) { replica, _ in replica.isNewCluster = true } }
-        let leader = group.elect()
-        #expect(group.write(login(1), at: leader) != nil)
-        #expect(Self.levels(group) == [.first, .first, .first])
-        Self.greet(&group, leader, [.latest, .latest])
-        group.tickAll(count: 5)
-        group.settle()
-        #expect(Self.levels(group) == [.latest, .latest, .latest])
-        let last = group[leader].raft.log.last.index
-        group.tickAll(count: 5)
-        group.settle()
-        #expect(group[leader].raft.log.last.index == last, "one entry is enough")
-    }
-
-    @Test("a new cluster with a node of level 2 starts there, and stays until it is raised")
-    func mixedCluster() {
-        var group = Group()
-        for id in group.ids { group.turn(id) { replica, _ in replica.isNewCluster = true } }
-        let leader = group.elect()
-        for levels in [[ClusterLevel.second, .third], [.third, .third]] {
-            Self.greet(&group, leader, levels)
-            group.tickAll(count: 5)
-            group.settle()
-            #expect(Self.levels(group) == [.second, .second, .second])
-        }
-        let user = User(name: [97], role: .app, verifier: [1])
-        #expect(group.write(.user(.add(user)), at: leader) == .ok)
-        let second = Command.user(.password(of: user.name, .add([2])))
-        let token = group.submit(.write(second), at: leader)
-        group.settle()
-        #expect(group.answers.words([token]) == [.levelTooLow])
-        #expect(group.write(.raiseLevel(.third), at: leader) == .ok)
-        #expect(group.write(second, at: leader) == .ok)
-    }
-
     @Test(
-        "a new cluster starts closed, unless it was open for a long time",
-        arguments: [(isUsed: false, ticks: 400), (true, 0), (true, 400)]
+        "a new cluster begins with one entry, at the level that all members support",
+        arguments: [
+            (ClusterLevel?.some(.latest), ClusterLevel.latest), (.floor, .floor), (nil, .floor),
+        ]
     )
-    func startsInProtectedMode(isUsed: Bool, ticks: Int) {
-        var group = Group()
+    func newCluster(peer: ClusterLevel?, expected: ClusterLevel) {
+        var group = Group(level: .first)
         for id in group.ids {
-            group.turn(id) { replica, _ in
-                replica.isNewCluster = true
-                replica.startsInProtectedMode = true
+            group.turn(id) { [ids = group.ids] replica, _ in
+                (replica.isNewCluster, replica.startsInProtectedMode) = (true, true)
+                replica.startsTogether = true
+                for other in ids { replica.setLevel(peer, of: other) }
             }
         }
         let leader = group.elect()
-        if isUsed { #expect(group.write(login(1), at: leader) != nil) }
-        group.tickAll(count: ticks)
-        Self.greet(&group, leader, [.latest, .latest])
-        group.tickAll(count: 5)
-        group.settle()
-        #expect(Self.levels(group) == [.latest, .latest, .latest])
-        let isClosed = !isUsed || ticks == 0
-        for id in group.ids { #expect(group[id].machine.isClosed == isClosed) }
+        Self.pass(&group)
+        #expect(Self.levels(group) == [expected, expected, expected])
+        for id in group.ids { #expect(group[id].machine.isClosed && group[id].machine.isTogether) }
+        #expect(group[leader].raft.log.last.index == LogIndex(2))
+        #expect(group[leader].raft.snapshot.position == .origin, "no old entry needs to go")
     }
 
     @Test("a node stops before an entry of a higher level than it supports")
@@ -303,14 +224,14 @@ struct LevelTests {
         var (group, leader) = Self.group()
         let old = group.followers(of: leader)[0]
         group.crash(old)
-        group.restart(old, understanding: .first)
+        group.restart(old, understanding: .floor)
         group.rest()
         // It reported another level before its restart.
         Self.greet(&group, leader, [.latest, .latest])
         #expect(group.write(.raiseLevel(.latest), at: leader) == .ok)
         group.tickAll(count: 5)
         group.settle()
-        #expect(group.fenced[old] == .newerLevel(Group.id, .latest, supported: .first))
+        #expect(group.fenced[old] == .newerLevel(Group.id, .latest, supported: .floor))
         group.restart(old)
         group.rest()
         expectEqualMachines(&group)
@@ -322,7 +243,7 @@ struct LevelTests {
         var (group, leader) = Self.group()
         let old = group.followers(of: leader)[0]
         group.crash(old)
-        group.restart(old, understanding: .first)
+        group.restart(old, understanding: .floor)
         group.rest()
         var commands = ByteWriter(capacity: 16)
         Command.raiseLevel(.latest).encode(into: &commands)
@@ -337,6 +258,6 @@ struct LevelTests {
         let request = AppendRequest(previous: last, entries: [entry], commit: entry.index)
         let message = Message(from: leader, to: old, term: term, body: .appendRequest(request))
         group.turn(old) { replica, _ in replica.receive(message, at: .zero) }
-        #expect(group.fenced[old] == .newerLevel(Group.id, .latest, supported: .first))
+        #expect(group.fenced[old] == .newerLevel(Group.id, .latest, supported: .floor))
     }
 }

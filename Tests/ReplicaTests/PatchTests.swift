@@ -68,17 +68,6 @@ struct PatchTests {
         #expect(save("first") == false)
     }
 
-    @Test("no patch is logged before the upgrade is final")
-    mutating func oldLevel() {
-        group = Group()
-        leader = group.elect()
-        group.turn(leader) { [ids = group.ids] replica, _ in
-            for id in ids { replica.setLevel(.latest, of: id) }
-        }
-        #expect(group.write(.raiseLevel(.fourth), at: leader) == .ok)
-        #expect([save("first"), save("first")] == [false, false])
-    }
-
     @Test("a patch restores its save, and changes no other value", arguments: 0..<UInt64(40))
     func restored(seed: UInt64) throws {
         var random = SeededRandom(seed)

@@ -17,7 +17,7 @@ struct AccessTests {
         "keys", "ex-node",
     ]
     private static let situations = [
-        (NodeStage.member, "first keyless open protected users apps"),
+        (NodeStage.member, "keyless open protected users apps"),
         (.starting, "keyless open protected apps"), (.removed, "keyless open protected apps"),
         (.leaving, "open protected apps"),
     ].flatMap { stage, clusters in clusters.split(separator: " ").map { (stage, String($0)) } }
@@ -158,13 +158,11 @@ struct AccessTests {
 
     private static func host(stage: NodeStage, cluster: String) throws -> IdleHost {
         let host = IdleHost()
-        host.level = cluster == "first" ? .first : .latest
         if cluster == "apps" { _ = try host.view.applications.apply(.add(.init(name: "shop"))) }
         let modes: [String: LoginMode] = ["users": .users, "apps": .users, "protected": .localOnly]
         host.view.access = AccessPolicy(stage, modes[cluster] ?? .open)
-        host.view.access.hasKeys = !["first", "keyless"].contains(cluster)
+        host.view.access.hasKeys = cluster != "keyless"
         host.view.access.hasApplications = cluster == "apps"
-        host.view.access.isAuditing = cluster != "first"
         return host
     }
 
@@ -182,7 +180,7 @@ struct AccessTests {
             client.name = Array(NodeNames.forwarder.utf8)
             client.greeted(as: client.name)
         case "keys", "ex-node":
-            guard !["first", "keyless"].contains(cluster) else { return nil }
+            guard cluster != "keyless" else { return nil }
             client.logInWithKeys(isRemovedNode: caller == "ex-node")
         default:
             guard cluster == "apps" || cluster == "users" && caller != "shop" else { return nil }

@@ -25,8 +25,6 @@ final class IdleHost: RequestHost {
             bounds: RequestBounds(valueBytesMax: 1_000)
         )
     )
-    var level = ClusterLevel.latest
-    var oldestRelease = ClusterLevel.latest
     var auditedCount = 0
 
     let now = Instant.zero
@@ -37,8 +35,6 @@ final class IdleHost: RequestHost {
 
     init() { view.isTogether = false }
 
-    func level(of group: GroupID) -> ClusterLevel { level }
-    func hasMember(below level: ClusterLevel) -> Bool { oldestRelease < level }
     func recordRefusedCommand(by user: [UInt8], from address: String) { auditedCount += 1 }
     func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int { 0 }
     func lookUp(_: Requests.ClientRequest, in group: GroupID, suitsFollower: Bool) -> Bool { false }
@@ -63,7 +59,7 @@ extension RequestFrame {
             "token": String(decoding: token.ascii, as: UTF8.self),
             "verifier": "sha256$" + String(repeating: "0", count: 64),
             "a-user": Command.audited(.user(.remove([97])), by: nobody).text,
-            "a-level": Command.audited(.raiseLevel(.second), by: nobody).text,
+            "a-level": Command.audited(.raiseLevel(.latest), by: nobody).text,
         ]
     }()
 

@@ -22,7 +22,6 @@ struct LeaderCheckTests {
         options.reads = .lease(driftPermille: 100)
         options.votesWithheldFor = options.electionTimeout
         options.exceedsDrift = false
-        options.mixesCodecs = false
         options.network.dropPermille = 0
         options.network.tailOneIn = 0
         options.disk.errorOneIn = 0

@@ -136,7 +136,7 @@ struct RunTests {
         isMixed("stall at reads") { $0.stalls.readOneIn > 0 }
         isMixed("lease") { $0.reads != .quorum }
         isMixed("drift beyond the bound") { $0.exceedsDrift }
-        isMixed("codecs") { $0.mixesCodecs }
+        isMixed("rise") { $0.faults.upgrade != nil && $0.risesByItself }
         isMixed("configurations of joiners") { $0.joinersKnowOthers }
         isMixed("snapshots") { $0.tuning.snapshotEntries <= 256 }
         isMixed("priority") { $0.preferred != nil }

@@ -15,7 +15,6 @@ struct SabotageTests {
         for seed in seeds {
             var options = Options(seed: seed)
             options.nodes = 3
-            options.mixesCodecs = false
             options.sabotage = sabotage
             options.duration = 15 * Time.second
             options.operations = 100

@@ -156,18 +156,6 @@ struct BoundCookiesTests {
         }
     }
 
-    @Test("an older leader's syntax error for a challenge becomes OLDLEVEL")
-    func oldLeader() throws {
-        let reader = RequestReader(
-            secrets: SystemSecrets(),
-            bounds: RequestBounds(valueBytesMax: 1)
-        )
-        let frame = RequestFrame(arguments: [[UInt8]].words("SESSION", "CREATE", "a", "CHALLENGE"))
-        guard case .keyed(let step) = try reader.read(frame) else { throw ErrorReply.syntax }
-        let result = StepResult(leaderReply: RESPValue(.syntax), to: step)
-        #expect(result.reply.asError?.code == "OLDLEVEL")
-    }
-
     @Test("the configured lifetime goes to the refresh cookie alone")
     func attributes() throws {
         site.gateway.configuredAttributes = "Path=/;secure; max-age=86400; Priority=High"

@@ -4,6 +4,7 @@ import Bytes
 import ClusterConfig
 import Foundation
 import Keyspace
+import LogStore
 import NIOCore
 import NIOEmbedded
 import NIOPosix
@@ -30,8 +31,7 @@ extension TestNode {
             cluster: node.configuration.cluster,
             node: id,
             groupCount: 2,
-            version: .latest,
-            incarnation: Incarnation(rawValue: id.rawValue)
+            incarnation: Incarnation(rawValue: id.rawValue) ?? node.hello.incarnation
         )
     }
 
@@ -93,7 +93,7 @@ struct PeerTests {
         let second = EmbeddedEventLoop()
         let bench = try TestNode(peers: [23], loops: [second])
         let link = try #require(bench.reactors[1].peers.link(to: peer))
-        #expect(link.version == .v1)
+        #expect(link.version == .v6)
         _ = try bench.connect(peer)
         second.run()
         #expect(link.version == .latest)
@@ -103,7 +103,7 @@ struct PeerTests {
         // Another reactor finds the link closed again before this one is updated.
         bench.node.admissions.closed(by: peer)
         second.run()
-        #expect(link.version == .v1)
+        #expect(link.version == .v6)
     }
 
     @Test("before its hello, a connection may buffer little and stay only for a while")
@@ -132,19 +132,20 @@ struct PeerTests {
         #expect(try admissions.admit(hello) == .known)
         #expect(bench.node.hello.origin == .joining)
         hello.origin = DataOrigin.restored(state: 7)
-        #expect(admissions.check(hello) == .new, "the peer's origin has to be stored")
+        #expect(admissions.check(hello, at: .zero) == .new, "the peer's origin has to be stored")
         #expect(try admissions.admit(hello) == .known)
-        #expect(admissions.check(hello) == .known)
+        #expect(admissions.check(hello, at: .zero) == .known)
         #expect(bench.node.hello.origin == hello.origin)
         admissions.setJoining(false)
         let restarted = try PeerAdmissions(
             directory: bench.directory,
             own: bench.node.hello,
+            level: .floor,
             isNew: false
         )
         #expect(restarted.origin == hello.origin)
         hello.origin = DataOrigin.restored(state: 8)
-        guard case .refused = restarted.check(hello) else {
+        guard case .refused = restarted.check(hello, at: .zero) else {
             Issue.record("a peer that was restored from a different backup is admitted")
             return
         }
@@ -162,7 +163,7 @@ struct PeerTests {
         #expect(bench.node.hello.origin == .bootstrapped)
         var hello = bench.hello(of: peer)
         hello.origin = DataOrigin.restored(state: 7)
-        guard case .refused = bench.node.admissions.check(hello) else {
+        guard case .refused = bench.node.admissions.check(hello, at: .zero) else {
             Issue.record("a restored peer is admitted")
             return
         }
@@ -217,7 +218,7 @@ struct PeerTests {
         for isShort in [true, false, true] {
             let notice = bench.notice(from: peer, isLowOnSpace: isShort)
             var bytes = ByteBuffer()
-            #expect(encoder.encode(notice, into: &bytes) == .written)
+            encoder.encode(notice, into: &bytes)
             try socket.writeInbound(bytes)
             bench.loop.run()
             second.run()
@@ -226,7 +227,7 @@ struct PeerTests {
         #expect(socket.isActive)
         var bytes = ByteBuffer()
         let another = bench.notice(from: NodeID(3), isLowOnSpace: true)
-        _ = encoder.encode(another, into: &bytes)
+        encoder.encode(another, into: &bytes)
         try socket.writeInbound(bytes)
         #expect(!socket.isActive)
     }
@@ -241,7 +242,7 @@ struct PeerTests {
             var encoder = FrameEncoder(cluster: bench.node.configuration.cluster, version: .latest)
             let notice = bench.notice(from: id, time: time)
             var bytes = ByteBuffer()
-            _ = encoder.encode(notice, into: &bytes)
+            encoder.encode(notice, into: &bytes)
             try socket.writeInbound(bytes)
         }
         bench.loop.run()
@@ -283,7 +284,7 @@ struct PeerTests {
         let start = Instant(1)
         #expect(admissions.shouldLog(.refusal, of: peer, at: start))
         #expect(!admissions.shouldLog(.refusal, of: peer, at: start))
-        #expect(admissions.shouldLog(.unsupportedByPeer, of: peer, at: start))
+        #expect(admissions.shouldLog(.webRequest, of: peer, at: start))
         #expect(admissions.shouldLog(.refusal, of: nil, at: start))
         let end = start.advanced(by: NodeStorage.Limits.reportInterval)
         #expect(!admissions.shouldLog(.refusal, of: peer, at: Instant(end.rawValue - 1)))
@@ -359,63 +360,44 @@ struct PeerTests {
         #expect(!socket.isActive)
     }
 
-    @Test(
-        "a current peer's connection takes responses to heartbeats, after one hello",
-        arguments: [ClusterLevel.third, .fourth]
-    )
-    func heartbeatPath(level: ClusterLevel) throws {
+    @Test("a peer's connection takes responses to heartbeats, after one hello")
+    func heartbeatPath() throws {
         let bench = try TestNode(peers: [23])
-        var hello = bench.hello(of: peer)
-        hello.level = level
-        bench.node.admissions.opened(by: hello)
         let socket = try bench.connect(nil)
         let path = ReturnPath(to: peer, over: socket, node: bench.node)
-        var encoder = FrameEncoder(cluster: hello.cluster, version: .latest)
-        for _ in 0..<2 {
-            #expect((path.channelForHeartbeats(&encoder) != nil) == (level == .fourth))
-        }
+        var encoder = FrameEncoder(cluster: bench.node.hello.cluster, version: .latest)
+        for _ in 0..<2 { #expect(path.channelForHeartbeats(&encoder) != nil) }
         socket.flush()
-        #expect(
-            try bench.frames(from: socket) == (level == .fourth ? [.hello(bench.node.hello)] : [])
-        )
+        #expect(try bench.frames(from: socket) == [.hello(bench.node.hello)])
     }
 
-    @Test("a message that the peer's version cannot express is dropped, and that is logged once")
-    func unsupportedByPeer() async throws {
-        let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        try await SilentServer.with(on: loops.next()) { server in
-            let bench = try TestNode(peers: [server.port], loops: [loops.next()])
-            let reactor = bench.reactors[1]
-            try await reactor.loop.submit { reactor.peers.link(to: peer)?.tick() }.get()
-            try await server.received.get()
-            let chunk = SnapshotChunk(
-                mark: SnapshotMark(position: .origin, membership: .none),
-                offset: 0,
-                bytes: [1, 2, 3],
-                isLast: true
-            )
-            let message = Message(
-                from: NodeID(1),
-                to: peer,
-                term: Term(1),
-                body: .snapshotChunk(chunk)
-            )
-            try await reactor.loop.submit {
-                reactor.peers.link(to: peer)?.send(message, group: GroupID(1))
-            }.get()
-            // The peer has not named its version yet.
-            #expect(bench.words.all(with: "does not support").isEmpty)
-            var old = bench.hello(of: peer)
-            old.version = .v1
-            bench.node.admissions.opened(by: old)
-            try await reactor.loop.submit {
-                for _ in 0..<3 { reactor.peers.link(to: peer)?.send(message, group: GroupID(1)) }
-                reactor.peers.link(to: peer)?.close()
-            }.get()
-            let reports = bench.words.all(with: "does not support")
-            #expect(reports.count == 1)
-            #expect(reports.first?.contains("peer=n2") == true)
+    @Test("a peer of an older release counts as outdated for as long as it keeps connecting")
+    func outdated() throws {
+        let bench = try TestNode(peers: [23])
+        let admissions = bench.node.admissions
+        var hello = bench.hello(of: peer)
+        hello.level = .fifth
+        #expect(admissions.check(hello, at: .zero) == .refused(.belowFloor(peer)))
+        let end = Instant(NodeStorage.Limits.outdatedTime)
+        #expect(admissions.outdatedPeers(at: Instant(end.rawValue - 1)) == [peer])
+        #expect(admissions.level(of: peer) == .first)
+        #expect(admissions.outdatedPeers(at: end).isEmpty && admissions.level(of: peer) == nil)
+    }
+
+    @Test("a hold and the count outlast a restart, but not the upgrade that they belong to")
+    func riseFile() throws {
+        let bench = try TestNode()
+        func restarted() -> RiseSchedule {
+            LevelRise(directory: bench.directory, isNewCluster: false, bench.node.logger).schedule
         }
-        try await loops.shutdownGracefully()
+        #expect(restarted().secondsLeft == RiseSchedule.seconds && !bench.node.rise.needsStoring)
+        bench.node.rise.update { $0 = RiseSchedule(seconds: 700, isHeld: true) }
+        #expect(bench.node.rise.needsStoring)
+        try bench.node.rise.store()
+        #expect(!bench.node.rise.needsStoring)
+        #expect(restarted().countedSeconds == 700 && restarted().isHeld)
+        let earlier = Array("level=6 seconds=700 held=1\n".utf8)
+        try DurableFile.replace(bench.directory + "/upgrade", with: earlier)
+        #expect(restarted().countedSeconds == 0 && !restarted().isHeld)
     }
 }

@@ -111,7 +111,7 @@ struct TicketTests {
         client.received(&bytes)
         bench.reactor.core.serveConnections(until: .distantFuture)
         #expect(
-            (0...2).map { client.pipeline.running($0)?.step?.place } == [.here, .here, .postponed]
+            (0...2).map { client.pipeline.running($0)?.step?.state } == [.here, .here, .postponed]
         )
     }
 
@@ -125,7 +125,7 @@ struct TicketTests {
     }
 
     @Test("a large write has its own connection, which the next write of its client takes too")
-    func largeWrite() throws {
+    func largeWrite() {
         let client = ClientConnection(bench.channel, .standalone, bench.reactor)
         let value = String(repeating: "v", count: 100_000)
         var bytes = ByteBuffer(
@@ -133,13 +133,9 @@ struct TicketTests {
         )
         client.received(&bytes)
         bench.reactor.core.serveConnections(until: .distantFuture)
-        for sequence: UInt64 in 0...1 {
-            let step = try #require(client.pipeline.running(sequence)?.step)
-            // The node has no address, so the step returns at once.
-            client.dispatcher.follow(.forward(NodeID(9)), for: step.target)
-            step.place = .forwarded(NodeID(9))
-            #expect(step.lane?.kind == .largeWrites)
-        }
+        let (large, next) = (client.pipeline.running(0)?.step, client.pipeline.running(1)?.step)
+        #expect(large?.forward(to: NodeID(2), after: nil).kind == .largeWrites)
+        #expect(next?.forward(to: NodeID(2), after: large).kind == .largeWrites)
     }
 
     @Test("only a node may send an envelope")

@@ -6,6 +6,7 @@
 //
 // `GroupDisk.swift` contains the drivers' handling of disks and snapshots.
 
+import Bytes
 import Keyspace
 import RaftCore
 import Replica
@@ -78,6 +79,7 @@ struct Group {
     /// The most requests that any node has answered in one turn.
     var answersPerTurnMax = 0
     var failure: String?
+    let firstLevel: ClusterLevel
     let tuning: Tuning
     let configure: @Sendable (inout RaftConfiguration) -> Void
 
@@ -111,11 +113,12 @@ struct Group {
     init(
         size: Int = 3,
         seed: UInt64 = 1,
+        level: ClusterLevel = .floor,
         tuning: Tuning = Tuning(parkingTicks: 30, pendingTicks: 60),
         configure: @escaping @Sendable (inout RaftConfiguration) -> Void = { _ in }
     ) {
         random = SeededRandom(seed)
-        self.tuning = tuning
+        (firstLevel, self.tuning) = (level, tuning)
         self.configure = configure
         let voters = (1...size).map { NodeID(UInt64($0)) }
         for id in voters { addMember(id, Membership(voters: voters), seed: seed) }
@@ -132,7 +135,10 @@ struct Group {
         var configuration = RaftConfiguration(id: id, seed: seed &* 31 &+ id.rawValue)
         configure(&configuration)
         let disk = MemoryDisk(membership: membership)
-        let machine = StateMachine(seed: HashSeed(low: 0x0706_0504, high: 0x0f0e_0d0c))
+        let machine = StateMachine(
+            seed: HashSeed(low: 0x0706_0504, high: 0x0f0e_0d0c),
+            level: firstLevel
+        )
         // Each clock has its own start.
         let start = Instant(id.rawValue * 1_000_000_000)
         let raft = disk.restart(configuration, at: start)

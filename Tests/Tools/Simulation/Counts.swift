@@ -3,8 +3,6 @@
 /// A kind of event to count. The case names are printed, and are the keys of `simulate --json`.
 package enum Counter: Int, CaseIterable, Sendable {
     case events, turns, shortTurns, messages, frames, dropped, repeated, corrupted, refused
-    /// Messages that the older peer protocol cannot encode.
-    case inexpressible
     /// Messages sent on a connection that the receiver had opened.
     case answeredBack
     /// Messages dropped because the sender has no route to the receiver.

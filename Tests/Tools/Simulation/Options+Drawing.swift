@@ -21,7 +21,7 @@ extension Options {
         preferred =
             stream.chance(permille: 300) ? NodeID(stream.between(1...UInt64(nodes))) : nil
         diskStallTicks = stream.chance(permille: 600) ? stream.between(10...60) : .max
-        mixesCodecs = stream.chance(permille: 120)
+        risesByItself = stream.chance(permille: 500)
         limits = Self.limits(&stream)
         tuning = Self.tuning(&stream, tick: tick)
         network = Self.network(&stream, timeout: timeout)
@@ -46,15 +46,6 @@ extension Options {
         if stream.chance(permille: 120) { clients.useShortTimeouts(&stream) }
         // Vary the fault rate: at high rates the group has no time to recover between faults.
         faults.accelerate(by: stream.pick([1, 1, 1, 3, 8]))
-        if mixesCodecs {
-            // The older protocol cannot encode membership changes or snapshots (PeerWire,
-            // `Encoding.unsupportedByPeer`).
-            faults.membership = nil
-            faults.wipe = nil
-            faults.damage = nil
-            tuning.snapshotEntries = .max
-            tuning.snapshotBytes = .max
-        }
         joinersKnowOthers = stream.chance(permille: 700)
         clocks.stopWithProcess = stream.chance(permille: 400) && (reads == .quorum || exceedsDrift)
         allowsDowngrades = stream.chance(permille: 400)
@@ -70,7 +61,6 @@ extension Options {
                 length: 100 * Time.microsecond...Time.second
             )
         }
-        // A placed group needs level 3.
         movesReplicas =
             stream.chance(permille: 500) && faults.membership != nil && faults.upgrade == nil
     }

@@ -24,10 +24,9 @@ package struct Options: Sendable {
     package var diskStallTicks: Int
     package var limits: RaftCore.Limits
     package var tuning: Tuning
-    /// Whether some nodes use the older peer protocol. Such runs have no membership changes or
-    /// snapshots.
-    package var mixesCodecs: Bool
-    /// Whether nodes may be downgraded to the first release before the cluster level is raised.
+    /// Whether the level rises without an operator in a run with upgrades, as after a day.
+    package var risesByItself: Bool
+    /// Whether nodes may be downgraded to the previous release before the cluster level is raised.
     /// Applies only to runs with upgrades.
     package var allowsDowngrades: Bool
     /// Whether the operator moves the group within a pool of nodes, which drop it and take it back.

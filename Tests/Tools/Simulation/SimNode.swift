@@ -84,7 +84,7 @@ final class Process: SimulatedReactor {
     var isFollowerReading = false
 
     var knownPeers: KnownPeers
-    var versions: PeerVersions
+    var connected = ConnectedPeers()
     /// The connection state of each peer: its accepted epoch and the encoder for messages to it.
     var links: [Link] = []
 
@@ -118,7 +118,6 @@ final class Process: SimulatedReactor {
 
     init(_ replica: Replica, on node: SimNode, in simulator: Simulator, knownPeers: KnownPeers) {
         (self.node, self.simulator, self.knownPeers) = (node, simulator, knownPeers)
-        versions = PeerVersions(own: node.codec)
         let options = simulator.options
         super.init(
             [replica],
@@ -151,8 +150,8 @@ final class Process: SimulatedReactor {
         let index = Int(peer.rawValue) - 1
         guard index < links.count, links[index].peerEpoch != 0 else { return }
         if !links[index].isRefused {
-            versions.closed(by: peer)
-            replica.setLevel(versions.level(of: peer), of: peer)
+            connected.closed(by: peer)
+            replica.setLevel(connected[peer]?.level, of: peer)
             links[index].formerEpoch = links[index].peerEpoch
         }
         links[index].peerEpoch = 0
@@ -211,7 +210,6 @@ final class SimNode {
     /// An undamaged record of the node's durable state, for the checkers.
     var shadow = DurableShadow()
     var clock: NodeClock
-    var codec: CodecVersion
     /// The highest cluster level that its release supports.
     var release: ClusterLevel
     var pausedUntil: UInt64 = 0
@@ -244,7 +242,6 @@ final class SimNode {
         id: NodeID,
         disk: SimDisk,
         clock: NodeClock,
-        codec: CodecVersion,
         release: ClusterLevel,
         membership: Membership,
         seed: UInt64
@@ -252,7 +249,6 @@ final class SimNode {
         self.id = id
         self.disk = disk
         self.clock = clock
-        self.codec = codec
         self.release = release
         self.membership = membership
         diskRandom = Stream(seed: seed, .disk, id.rawValue)

@@ -101,8 +101,6 @@ class SimulatedReactor: ReactorHost {
     // MARK: What none needs
 
     var leaders: GroupDirectory { core.directory }
-    func level(of group: GroupID) -> ClusterLevel { .latest }
-    func hasMember(below level: ClusterLevel) -> Bool { false }
     func hasAddress(of node: NodeID) -> Bool { true }
     func name(of node: NodeID) -> String { "\(node.rawValue)" }
     func subscriberCount(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> Int { 0 }

@@ -124,9 +124,7 @@ extension Dispatcher {
         if step.isWrite, step.ticket == nil { step.ticket = ticket(for: step.operation, frame) }
         step.ticket?.frame = frame
         step.ticket?.follow(earlier?.ticket)
-        // On another connection it could overtake the write before it.
-        let lane = earlier?.lane ?? Forward.Lane(to: leader, for: step.operation.action)
-        step.state = .forwarded(lane)
+        let lane = step.forward(to: leader, after: earlier)
         // The received bytes begin with the proxy's envelope.
         let bytes = request.once == nil || step.ticket != nil ? frame.bytes : frame.bytes(after: [])
         var forward = Forward(lane: lane, bytes: bytes, target: step.target, ticket: step.ticket)

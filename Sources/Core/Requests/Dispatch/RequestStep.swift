@@ -46,4 +46,12 @@ final class RequestStep {
     var isWaiting: Bool { state != .here && lane == nil }
     var lane: Forward.Lane? { if case .forwarded(let lane) = state { lane } else { nil } }
     var isInDoubt: Bool { ticket?.state == .inDoubt }
+
+    /// Returns the lane of the next attempt. On another than that of the `earlier` write, it could
+    /// overtake that.
+    func forward(to leader: NodeID, after earlier: RequestStep?) -> Forward.Lane {
+        let lane = earlier?.lane ?? Forward.Lane(to: leader, for: operation.action)
+        state = .forwarded(lane)
+        return lane
+    }
 }

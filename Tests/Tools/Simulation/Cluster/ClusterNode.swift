@@ -81,7 +81,7 @@ final class ClusterNode: SimulatedReactor {
 
     var pulse: Pulse {
         var pulse = Pulse(cluster: "simulated", node: id.rawValue)
-        (pulse.level, pulse.isReady) = (.latest, view.access.stage == .member)
+        (pulse.level, pulse.isReady) = (view.level, view.access.stage == .member)
         (pulse.isTogether, pulse.members) = (cluster.isTogether, cluster.members)
         if let leader = core.directory.entries[0].leader {
             (pulse.leader, pulse.term) = (leader.rawValue, groups[0].replica.raft.term.rawValue)

@@ -96,13 +96,12 @@ extension Simulator {
     func check(_ admission: Admission, of hello: Hello, at node: SimNode) {
         // With this sabotage or a wiped disk, a wrong decision is not the node's fault.
         if options.sabotage == .admitsWipedDisk || node.isWipedWithOldID { return }
-        if case .refused(.firstLevelOnly) = admission, hello.level == .first { return }
+        if case .refused(.previousRelease) = admission, hello.level == .floor { return }
         let isRefused = if case .refused = admission { true } else { false }
-        switch (node.peerIncarnations[hello.node], hello.incarnation) {
-        case (nil, nil): if admission == .known { return }
-        case (nil, _?): if admission == .new { return }
-        case (let storedIncarnation?, let presented):
-            if storedIncarnation == presented ? admission == .known : isRefused { return }
+        switch node.peerIncarnations[hello.node] {
+        case nil: if admission == .new { return }
+        case hello.incarnation: if admission == .known { return }
+        default: if isRefused { return }
         }
         fail("\(node.number) treats the hello of \(hello.node.rawValue) as \(admission)")
     }

@@ -33,8 +33,7 @@ extension Simulator {
         // A phone's attempts differ from each other.
         if case .phone = work { return nil }
         guard number % 2 == 1, number != probe, case .write(let command) = work.request,
-            command.takesForwardID,
-            nodes.contains(where: { $0.process?.replica.machine.level.has(.receipts) == true })
+            command.takesForwardID
         else { return nil }
         let attempt = clients[number].attempt
         return ForwardID(sender: UInt64(number), number: attempt, oldest: attempt, lane: 0)

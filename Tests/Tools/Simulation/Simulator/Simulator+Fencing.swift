@@ -26,7 +26,7 @@ extension Simulator {
 
     /// Whether state machines are corrupted in this run: digests must be compared often enough.
     var corruptsMachines: Bool {
-        options.corruptsMachines && options.tuning.fingerprintEntries <= 64 && !options.mixesCodecs
+        options.corruptsMachines && options.tuning.fingerprintEntries <= 64
     }
 
     /// Returns the state machine with which `node` continues, possibly corrupted.

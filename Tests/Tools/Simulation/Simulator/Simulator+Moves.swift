@@ -12,7 +12,7 @@ extension Simulator {
     /// Returns the next step toward the plan, which is replaced when it is done, or at any time by
     /// a new request.
     func nextMove(of leader: SimNode) -> MembershipChange? {
-        guard let replica = leader.process?.replica, replica.machine.level >= .third else {
+        guard let replica = leader.process?.replica, replica.machine.level >= .floor else {
             return nil
         }
         let raft = replica.raft

@@ -45,18 +45,11 @@ extension Simulator {
             counts[.unreachable] += 1
             return
         }
-        process.links[to - 1].encoder.version = process.versions[message.to]
+        let level = process.connected[message.to]?.level ?? process.knownPeers.level
+        process.links[to - 1].encoder.version = CodecVersion(for: min(level, node.release))
         var bytes = ByteBuffer()
-        let result = process.links[to - 1].encoder.encode(
-            message,
-            group: Self.group,
-            into: &bytes
-        )
-        switch result {
-        case .written: transmit(bytes, from: node, to: to)
-        case .deferred: break
-        case .unsupportedByPeer: counts[.inexpressible] += 1
-        }
+        process.links[to - 1].encoder.encode(message, group: Self.group, into: &bytes)
+        if bytes.readableBytes > 0 { transmit(bytes, from: node, to: to) }
     }
 
     /// How a message reaches another node.
@@ -90,7 +83,7 @@ extension Simulator {
 
     private func growLinks(_ process: Process, to count: Int) {
         while process.links.count < count {
-            let encoder = FrameEncoder(cluster: Self.cluster, version: .v1)
+            let encoder = FrameEncoder(cluster: Self.cluster, version: .v6)
             process.links.append(Process.Link(encoder: encoder))
         }
     }
@@ -170,13 +163,13 @@ extension Simulator {
             if case .otherIncarnation = refusal { counts[.oldIdsRefused] += 1 }
             logTrace("\(node.number) refuses \(sender.number): \(refusal)")
             process.links[sender.number - 1].isRefused = true
-            if case .firstLevelOnly = refusal {
+            if case .previousRelease = refusal {
                 upgradeOutdated(sender, isMember: process.replica.raft.membership[sender.id] != nil)
             }
             return false
         }
         process.links[sender.number - 1].isRefused = false
-        process.versions.opened(by: hello)
+        process.connected.opened(by: hello)
         process.replica.setLevel(hello.level, of: sender.id)
         sendTime(of: sender, to: node, process)
         return true
@@ -192,20 +185,10 @@ extension Simulator {
 
     /// Encodes and decodes the hello (the handshake message), and checks that it is unchanged.
     private func roundTrip(_ hello: Hello, from sender: SimNode, to node: SimNode) -> Hello? {
-        var encoder = FrameEncoder(cluster: Self.cluster, version: .v1)
+        let version = CodecVersion(for: min(sender.release, node.release))
+        var encoder = FrameEncoder(cluster: Self.cluster, version: version)
         var bytes = ByteBuffer()
         encoder.encode(hello, to: node.id, into: &bytes)
-        if !(hello.version > .v1 || hello.incarnation != nil) {
-            // An older release sends no hello supplement, so the decoder returns the hello only
-            // when the first message follows.
-            let first = Message(
-                from: sender.id,
-                to: node.id,
-                term: Term(1),
-                body: .voteResponse(VoteResponse(granted: false))
-            )
-            encoder.encode(first, group: Self.group, into: &bytes)
-        }
         do {
             guard
                 case .hello(let decoded)? = try FrameDecoder(cluster: Self.cluster).next(

@@ -16,7 +16,6 @@ extension Simulator {
             driftPPM: drawDrift(id, &random),
             wallOffset: drawWallOffset(&random)
         )
-        let usesOldCodec = options.mixesCodecs && random.chance(permille: 500)
         nodes.append(
             SimNode(
                 id: id,
@@ -27,10 +26,9 @@ extension Simulator {
                     state: initialStateMachine()
                 ),
                 clock: clock,
-                codec: usesOldCodec ? .v1 : .latest,
                 // A node that is added later has the release that the operator uses at that time.
                 release: options.faults.upgrade != nil && nodes.count < options.nodes
-                    ? .first : .latest,
+                    ? .floor : .latest,
                 membership: membership,
                 seed: options.seed
             )
@@ -115,8 +113,9 @@ extension Simulator {
         )
         replica.isNewCluster =
             node.starts == 1 && node.number <= options.nodes && options.faults.upgrade == nil
+        replica.isRiseDue = options.faults.upgrade == nil || options.risesByItself
         let process = Process(replica, on: node, in: self, knownPeers: knownPeers(of: node))
-        process.knownPeers.level = machine.level
+        process.knownPeers.level = max(.floor, machine.level)
         node.process = process
         node.membership = raft.membership
         logTrace(
@@ -190,7 +189,6 @@ extension Simulator {
             cluster: Self.cluster,
             node: node.id,
             groupCount: 1,
-            version: node.codec,
             level: node.release,
             incarnation: node.disk.incarnation
         )

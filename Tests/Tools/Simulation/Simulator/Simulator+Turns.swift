@@ -309,8 +309,6 @@ extension Simulator {
         case .overloaded, .refused: sendReply(.overloaded, to: request)
         case .noSpace, .noMemory: sendReply(.outOfSpace, to: request)
         case .levelTooLow, .levelUnsupported:
-            // Refresh tokens need level 3, which a group may never reach. Nothing was done.
-            if case .phone = request.work { return sendReply(.noLeader, to: request) }
             fail("\(request.work) is refused for the group's level")
         case .unknown: sendReply(.unknown, to: request)
         }

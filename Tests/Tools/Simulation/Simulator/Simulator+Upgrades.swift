@@ -1,10 +1,10 @@
-// Simulates a rolling upgrade: nodes restart with the first or the latest release, while an
+// Simulates a rolling upgrade: nodes restart with the previous or the latest release, while an
 // operator repeatedly requests the latest cluster level. The group may raise its level only when
 // all members run the latest release. Without downgrades, no member may ever receive a level that
 // it does not support. With downgrades this can happen, and the node must still have all its data
 // when it is upgraded again.
 //
-// The cluster level (`ClusterLevel`) is the version of the features that the group uses.
+// The group starts below the floor, so its leaders must first raise it, whatever their release.
 
 import Bytes
 import NodeCore
@@ -24,15 +24,15 @@ extension Simulator {
             return deliver(.raiseLevel(.latest), to: leader.number, leader.epoch)
         }
         let isLevelRaised = nodes.contains {
-            ($0.process?.replica.machine.level ?? .first) > .first
+            ($0.process?.replica.machine.level ?? .floor) > .floor
         }
         let candidates = nodes.filter { node in
             node.status == .up
-                && (node.release == .first || options.allowsDowngrades && !isLevelRaised)
+                && (node.release == .floor || options.allowsDowngrades && !isLevelRaised)
         }
         guard !candidates.isEmpty else { return }
         let node = faults.random.pick(candidates)
-        switchRelease(node, to: node.release == .first ? .latest : .first, restartAfter: delay)
+        switchRelease(node, to: node.release == .floor ? .latest : .floor, restartAfter: delay)
     }
 
     /// Keeps the memory and the default application's share nearly full in every other run with an
@@ -51,11 +51,11 @@ extension Simulator {
         process.core.limitMemory(to: isFull ? process.replica.machine.memoryBytes + 16 : 0)
     }
 
-    /// Decodes a leader's new entries as the oldest release that may be a member would. Returns the
+    /// Decodes a leader's new entries as the node's release would. Returns the
     /// violation, or `nil`.
     func checkProposals(of raft: RaftNode, before: RaftNode, _ node: SimNode) -> String? {
         guard before.isLeader, raft.isLeader, before.term == raft.term,
-            var level = node.process?.replica.machine.level
+            var level = node.process.map({ max(.floor, $0.replica.machine.level) })
         else { return nil }
         for entry in raft.log.slice(after: before.log.last.index, through: raft.log.last.index) {
             guard case .command(let payload) = entry.content else { continue }
@@ -66,7 +66,6 @@ extension Simulator {
             for command in decoded.commands {
                 switch command.withoutAuditWrapper {
                 case .raiseLevel(let new): level = max(level, new)
-                case .limited(.oldCall, _): return "proposes a limit that 0.3.0 cannot read"
                 case .limited: counts[.limitedWrites] += 1
                 default: break
                 }
@@ -94,7 +93,7 @@ extension Simulator {
     /// Fails the run if the node is a member and no downgrade explains this.
     func upgradeOutdated(_ node: SimNode, isMember: Bool = true) {
         counts[.tooOld] += 1
-        guard node.release == .first, options.allowsDowngrades || !isMember else {
+        guard node.release == .floor, options.allowsDowngrades || !isMember else {
             return fail("\(node.number) receives a level that it does not support")
         }
         switchRelease(node, to: .latest, restartAfter: 10 * Time.millisecond)
