@@ -40,12 +40,13 @@ let product = """
 
     Sources/Shared
     Randomness:
+    TextFiles:
     Secrets: Bytes Commands HoldfastWire Randomness StateMachine Crypto CryptoExtras
     NodeBasics: Bytes RaftCore
-    Sealing: Bytes Randomness Crypto
-    ClusterConfig: Bytes CYAML RaftCore Routing Sealing NIOCore
+    Sealing: Bytes Randomness TextFiles Crypto
+    ClusterConfig: Bytes CYAML RaftCore Routing Sealing TextFiles NIOCore
     HoldfastLookup: NIOConcurrencyHelpers NIOCore NIOPosix
-    HoldfastTLS: Bytes NIOCore NIOSSL
+    HoldfastTLS: TextFiles NIOCore NIOSSL
     Transport: ClusterConfig HoldfastLookup HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \
         Crypto Logging NIOCore NIOPosix NIOSSL NIOTLS SwiftASN1 X509
     ClusterStatus: Bytes ClusterConfig Fitness HoldfastLookup HoldfastTLS HoldfastWire NodeBasics \
@@ -55,8 +56,8 @@ let product = """
     LogStore: Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing
     NodeData: Bytes Keyspace LogStore NodeBasics PeerWire RaftCore Sealing StateMachine
     NodeStorage: Bytes ClusterConfig ClusterStatus Fitness Keyspace LogStore NodeBasics NodeData \
-        PeerWire RaftCore Replica Routing Sealing StateMachine Logging NIOConcurrencyHelpers \
-        NIOCore NIOPosix
+        PeerWire RaftCore Replica Routing Sealing StateMachine TextFiles Logging \
+        NIOConcurrencyHelpers NIOCore NIOPosix
 
     Sources/Node
     Scripting: CLua Commands HoldfastWire Keyspace Secrets StateMachine NIOCore
@@ -66,14 +67,14 @@ let product = """
         NIOPosix
     HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands Fitness HoldfastWire \
         HttpPort Keyspace LogStore NodeBasics NodeCore NodeData NodeStorage PeerWire RaftCore \
-        Replica Requests Routing Scripting Sealing Secrets StateMachine Transport Logging \
-        NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
+        Replica Requests Routing Scripting Sealing Secrets StateMachine TextFiles Transport \
+        Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
     holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 
     Sources/Clients
-    HoldfastClient: Bytes HoldfastLookup HoldfastTLS HoldfastWire Configuration? Metrics? Tracing? \
-        Logging NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL ServiceLifecycle
+    HoldfastClient: Bytes HoldfastLookup HoldfastTLS HoldfastWire TextFiles Configuration? \
+        Metrics? Tracing? Logging NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL ServiceLifecycle
     HoldfastHummingbird: HoldfastClient HoldfastWire Hummingbird Logging NIOConcurrencyHelpers
     HoldfastTesting: Bytes Commands HoldfastClient HoldfastWire Keyspace Secrets StateMachine \
         NIOConcurrencyHelpers NIOCore
@@ -81,13 +82,13 @@ let product = """
     Sources/Tool
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastClient HoldfastLookup \
         HoldfastTLS HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing \
-        Sealing Secrets StateMachine Transport ArgumentParser Crypto NIOConcurrencyHelpers NIOCore \
-        NIOPosix NIOSSL
+        Sealing Secrets StateMachine TextFiles Transport ArgumentParser Crypto \
+        NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
     HoldfastProxy: ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire NodeBasics \
         ProxyCore RaftCore Secrets Transport NIOCore NIOPosix
     holdfast: Bytes ClusterConfig ClusterStatus Commands Fitness HoldfastAdmin HoldfastClient \
         HoldfastProxy HoldfastWire Keyspace LogStore NodeBasics RaftCore Routing Sealing Secrets \
-        StateMachine Transport ArgumentParser Logging UnixSignals
+        StateMachine TextFiles Transport ArgumentParser Logging UnixSignals
 
     docs/examples
     devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
@@ -126,9 +127,10 @@ let tests = """
     NodeCoreTests: NodeCore
     ProxyCoreTests: ProxyCore Simulation
     SessionAPITests: HoldfastTesting SessionAPI TestKit
+    TextFilesTests: TextFiles TestKit
     SealingTests: Sealing TestKit
     LogStoreTests: LogStore TestKit
-    ClusterConfigTests: ClusterConfig
+    ClusterConfigTests: ClusterConfig TestKit
     HoldfastServerTests: HoldfastServer HoldfastTesting TestKit NIOEmbedded
     HoldfastClientTests: HoldfastClient HoldfastTesting TestConditions InMemoryTracing \
         MetricsTestKit

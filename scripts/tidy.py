@@ -27,6 +27,7 @@ PLATFORM = {"Darwin", "FoundationEssentials", "Glibc", "Musl", "Synchronization"
 MORE_IMPORTS = {
     "HoldfastClient": {"Foundation"},
     "HoldfastHummingbird": {"Foundation", "HTTPTypes"},
+    "TextFiles": {"Foundation"},
     "LogStore": {"Dispatch"},
     "HoldfastLookup": {"Dispatch"},
 }

@@ -339,13 +339,18 @@ struct ConfigurationTests {
             ),
             (
                 "64KiB", "9999999MiB",
-                "c.yaml:9: 'limits.value-bytes' must be a size from 1024 to 4194304 "
-                    + "bytes, such as '65536', '64KiB', '1MiB' or '4GiB'"
+                "c.yaml:9: 'limits.value-bytes' must be from 1KiB to 4MiB, and '9999999MiB' is "
+                    + "10485758951424 bytes"
             ),
             (
-                "value-bytes: 64KiB", "max-memory: 64KiB",
-                "c.yaml:9: 'limits.max-memory' must be a size from 1048576 to 1125899906842624 "
-                    + "bytes, such as '65536', '64KiB', '1MiB' or '4GiB'"
+                "value-bytes: 64KiB", "max-memory: 128",
+                "c.yaml:9: 'limits.max-memory' must be from 1MiB to 1024TiB, and '128' is 128 "
+                    + "bytes: add a unit, such as MiB"
+            ),
+            (
+                "groups: 8", "disk: {ballast: 64}",
+                "c.yaml:2: 'disk.ballast' must be 0, or from 64KiB to 1TiB, and '64' is 64 "
+                    + "bytes: add a unit, such as MiB"
             ),
             ("id: 1\n", "id: 2\n", "c.yaml:21: 'nodes[1].id' 2 is used by two nodes"),
             ("name: n1", "name: n2", "c.yaml:20: 'nodes[1].name' 'n2' is used by two nodes"),
@@ -408,7 +413,7 @@ struct ConfigurationTests {
             ),
             (
                 "groups: 8", "transport: {peers: on}",
-                "c.yaml:2: 'transport.peers' must be 'tls', 'both' or 'plain', not 'on'"
+                "c.yaml:2: 'transport.peers' must be 'plain', 'both' or 'tls', not 'on'"
             ),
             (
                 "groups: 8", "transport: {certificate: a.pem}",
@@ -446,7 +451,7 @@ struct ConfigurationTests {
                 try configuration(adding: lease).reads == .lease(maxClockDriftPermille: permille)
             )
         }
-        for text in ["1", "%", "1.25%", "-1%", ".%", "1.%", "1.-%", "a%"] {
+        for text in ["1", "%", "1.25%", "-1%", "-0.5%", ".%", "1.%", "1.-%", "a%"] {
             #expect(throws: ConfigurationError.self, "\(text)") {
                 try configuration(adding: "reads: lease\nmax-clock-drift: \(text)")
             }
@@ -492,7 +497,7 @@ struct ConfigurationTests {
             try ClusterConfiguration(path: path)
         }
         #expect(
-            error?.problem == "cannot be read: line 1 is not UTF-8 text. Save the file as UTF-8"
+            error?.problem == "cannot be read: it is not UTF-8 text. Save it as UTF-8"
         )
     }
 
@@ -555,6 +560,7 @@ struct ConfigurationTests {
     func unreadable() {
         #expect(errorText(good, "") == "c.yaml: is empty")
         #expect(errorText(good, "- a\n- b") == "c.yaml:1: the file must hold keys and values")
+        #expect(errorText("groups: 8", "groups:\u{a0}8")?.contains("space in line 2") == true)
         #expect(errorText(good, "a: [")?.hasPrefix("c.yaml:") == true)
         let alone = """
             cluster-id: 7d3a5c52-93d1-4f0e-9b7e-52d0c1a4a003

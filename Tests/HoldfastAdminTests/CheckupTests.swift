@@ -143,7 +143,7 @@ struct CheckupTests {
             prefix: "a",
             preset: nil,
             database: 0,
-            remember: Seconds(argument: "5")
+            remember: try? Seconds("5")
         )
         #expect(self.checks(try facts(voters: "1")) == "failures nodes")
         #expect(self.checks(try facts(down: [1, 2, 3])) == "unchecked")

@@ -4,11 +4,13 @@ import Testing
 
 @Suite("The address of an import's source")
 struct RedisURLTests {
-    @Test("each part comes back, whatever bytes the login has")
+    @Test("each part comes back, whatever characters the login has")
     func parts() throws {
         var random = SeededRandom(1)
         func text() -> [UInt8] {
-            (0...random.below(9)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            (0...random.below(9)).flatMap { _ in
+                Character(Unicode.Scalar(UInt8(truncatingIfNeeded: random.next()))).utf8
+            }
         }
         func escaped(_ bytes: [UInt8]) -> String {
             bytes.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined()
@@ -42,11 +44,11 @@ struct RedisURLTests {
         #expect(url.user == Array("u".utf8) && url.password == Array("p".utf8))
     }
 
-    @Test("a password needs no escapes", arguments: ["redis://:p@s/s%@h", "redis://p@s/s%@h/"])
+    @Test("an @ in a password needs no escape", arguments: ["redis://:p@ss@h", "redis://p@ss@h/"])
     func plainPassword(text: String) throws {
         let url = try #require(RedisURL(text))
         #expect(
-            url.user == nil && url.password == Array("p@s/s%".utf8) && url.address == "h:6379"
+            url.user == nil && url.password == Array("p@ss".utf8) && url.address == "h:6379"
                 && url.database == 0
         )
     }
@@ -55,6 +57,7 @@ struct RedisURLTests {
         "anything else is refused",
         arguments: [
             "", "h:6379", "http://h", "redis://", "redis://h:0", "redis://h/x", "redis://h?db=1",
+            "redis://:p/w@h", "redis://u:1/2@h", "redis://p#w@h", "redis://h:99999999999999999999",
         ]
     )
     func refused(text: String) { #expect(RedisURL(text) == nil) }

@@ -30,7 +30,7 @@ struct SettingsPlanTests {
             var stored = StoredSettings(usage: try #require(AppListing.empty))
             stored.settings = try file(old).settings
             stored.settings.apps.insert(AppSetting(name: "default"), at: 0)
-            let plan = try SettingsPlan(file(new), stored, level: 6, passwords: ["web": password])
+            let plan = try SettingsPlan(file(new), stored, passwords: ["web": password])
             return plan.warnings.map { "warning \($0)" } + plan.steps.map(\.text)
         } catch {
             return ["refused \(error)"]
@@ -63,6 +63,16 @@ struct SettingsPlanTests {
         let rule = "session-keys: [{prefix: a, remember: 1M}]"
         expect(plan(rule, over: "session-keys: [{prefix: a}]"), "^refused .*from 5 minutes")
         expect(plan(rule), warning, "^add rule")
+    }
+
+    @Test("a memory limit without its unit is refused, and one that is stored can be corrected")
+    func memory() throws {
+        expect(plan("apps: {a: {max-memory: 128}}"), "^refused .*is 128 bytes: add a unit")
+        expect(plan("apps: {a: {max-memory: 128Mi}}"), "^add .*128MiB")
+        var stored = StoredSettings(usage: try #require(AppListing.empty))
+        stored.settings.apps = [.init(name: "default"), .init(name: "a", memoryBytesMax: 128)]
+        let plan = try SettingsPlan(file("apps: {a: {max-memory: 128MB}}"), stored)
+        expect(plan.steps.map(\.text), "^change .*128MB")
     }
 
     @Test("only a shorter timeout of a policy that has sessions asks for its losses")

@@ -56,7 +56,7 @@ struct CredentialsTests {
         } catch {
             let message = "\(error)"
             #expect(message.contains("the password file"))
-            #expect(message.contains("line 1 is not UTF-8"))
+            #expect(message.contains("is not UTF-8"))
         }
     }
 
@@ -71,7 +71,7 @@ struct CredentialsTests {
         } catch {
             let reason = Connection.closeReason(for: error)
             #expect(reason.hasPrefix("the password file"))
-            #expect(reason.contains("longer than 4096 bytes"))
+            #expect(reason.contains("over 4096 bytes"))
         }
     }
 }

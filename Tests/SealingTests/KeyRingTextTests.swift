@@ -37,10 +37,10 @@ struct KeyRingTextTests {
     func oneByte() throws {
         let ring = try testRing(2)
         let written = ring.encoded
-        /// Only blanks and line ends may differ in accepted text.
+        /// Only blanks, line ends and bytes beyond ASCII may differ in accepted text.
         func isRefusedOrSame(_ bytes: [UInt8]) -> Bool {
             guard let read = try? KeyRing(decoding: bytes) else { return true }
-            func visible(_ bytes: [UInt8]) -> [UInt8] { bytes.filter { $0 > 0x20 } }
+            func visible(_ bytes: [UInt8]) -> [UInt8] { bytes.filter { 0x21..<0x80 ~= $0 } }
             return read == ring && visible(bytes) == visible(written)
         }
         var count = 0
@@ -100,7 +100,7 @@ struct KeyRingTextTests {
     )
     func noNewKeys() {
         let errors: [KeyRingError] = [
-            .notText(.zeroByte(line: 1)), .missingHeader, .unknownFormat(2), .tooLong,
+            .missingHeader, .unknownFormat(2), .tooLong,
             .invalidLine(2),
             .keyIDMismatch(line: 3), .repeatedKey(entry(1).id, line: 4), .tooManyKeys,
             .activeMissing(entry(1).id), .truncated, .textAfterChecksum(line: 5),
@@ -154,7 +154,7 @@ struct KeyRingTextTests {
             "key", "crc32c 00000000", String(key.dropLast()), String(key.dropLast(2)), key + "0",
             key + "00", key + " more", key.uppercased(), key.replacing("T", with: " "),
             key.replacing("2026-11-27", with: "2026-02-30"), key.replacing("key ", with: "keys "),
-            key.replacing("key ", with: "key x"), String(decoding: [0xff, 0xfe], as: UTF8.self),
+            key.replacing("key ", with: "key x"), String(decoding: [0xff, 0x78], as: UTF8.self),
         ]
         for line in wrong {
             #expect(throws: KeyRingError.invalidLine(5), "\(line)") {

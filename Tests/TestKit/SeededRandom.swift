@@ -15,5 +15,7 @@ package struct SeededRandom: RandomNumberGenerator {
         (0..<count).map { _ in UInt8(truncatingIfNeeded: next()) }
     }
 
+    package mutating func pick<Item>(_ items: [Item]) -> Item { items[below(items.count)] }
+
     package mutating func chance(_ percent: Int) -> Bool { below(100) < percent }
 }

@@ -1,16 +1,8 @@
 // The user and password that the client sends on each connection.
 
-import Bytes
 import NIOCore
 import NIOPosix
-
-#if canImport(Darwin)
-import Darwin
-#elseif canImport(Musl)
-import Musl
-#else
-import Glibc
-#endif
+import TextFiles
 
 extension HoldfastClient {
     /// A user name and password for logging in to the cluster.
@@ -61,9 +53,7 @@ extension HoldfastClient {
         /// Returns a name or password from a variable as if it were in a file. A variable that was
         /// filled from a file may still have its byte order mark or its line end.
         package static func firstLine(of text: String) -> String {
-            guard let normalized = try? UserText.string(Array(text.utf8)) else { return text }
-            let line = normalized.utf8.prefix { $0 != UInt8(ascii: "\n") }
-            return String(decoding: line, as: UTF8.self)
+            String(text.unicodeScalars.trimmingPrefix(["\u{feff}"])).trimmedLines[0]
         }
 
         /// Returns the HELLO command that opens a connection.
@@ -74,51 +64,16 @@ extension HoldfastClient {
                 return loop.makeSucceededFuture(["HELLO", "3", "AUTH", user, password])
             case .file(let path):
                 return NIOThreadPool.singleton.runIfActive(eventLoop: loop) {
-                    let password = try PasswordFile(path: path).password()
-                    return ["HELLO", "3", "AUTH", user, password]
+                    do throws(FileText.ReadError) {
+                        return ["HELLO", "3", "AUTH", user, try FileText.password(path)]
+                    } catch {
+                        throw PasswordFileError(
+                            description: "the password file \(path) cannot be read: \(error.reason)"
+                        )
+                    }
                 }
             }
         }
-    }
-}
-
-/// A file with a password in its first line.
-private struct PasswordFile {
-    let path: String
-
-    /// Returns the first line, decoded as the `holdfast` command decodes it.
-    func password() throws -> String {
-        let bytes = try contents()
-        do {
-            let text = try UserText.string(bytes)
-            return String(decoding: text.utf8.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
-        } catch {
-            throw failure("\(error)")
-        }
-    }
-
-    private func contents() throws -> [UInt8] {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw systemFailure(errno) }
-        defer { close(file) }
-        var bytes: [UInt8] = []
-        let bytesMax = Limits.passwordFileBytesMax
-        var chunk = [UInt8](repeating: 0, count: bytesMax)
-        while bytes.count <= bytesMax {
-            let count = read(file, &chunk, bytesMax)
-            guard count >= 0 else { throw systemFailure(errno) }
-            guard count > 0 else { return bytes }
-            bytes += chunk[..<count]
-        }
-        throw failure("it is longer than \(bytesMax) bytes. Store only the password in it")
-    }
-
-    private func systemFailure(_ code: Int32) -> PasswordFileError {
-        failure("\(String(cString: strerror(code))). Check its path and permissions")
-    }
-
-    private func failure(_ reason: String) -> PasswordFileError {
-        PasswordFileError(description: "the password file \(path) cannot be read: \(reason)")
     }
 }
 

@@ -31,9 +31,6 @@ enum Limits {
     static let mapIntervalMin: Duration = .milliseconds(50)
     /// Delay before the next fetch if no node returned a slot map.
     static let mapRetryInterval: Duration = .milliseconds(250)
-    /// Maximum size of a password file, as in the `holdfast` command. Its path may name an endless
-    /// device.
-    static let passwordFileBytesMax = 4_096
     /// Maximum of any deadline, session timeout or expiry: a hundred years.
     static let deadlineMax: Duration = .seconds(100 * 366 * 86_400)
 }

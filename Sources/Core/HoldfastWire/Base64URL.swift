@@ -23,34 +23,6 @@ package enum Base64URL {
         return accumulator == 0 ? bytes : nil
     }
 
-    /// Decodes standard Base64 (RFC 4648 section 4), with or without padding.
-    package static func decodeStandard(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-        decode(
-            text.filter { $0 != UInt8(ascii: "=") }.map { digit in
-                switch digit {
-                case UInt8(ascii: "+"): UInt8(ascii: "-")
-                case UInt8(ascii: "/"): UInt8(ascii: "_")
-                default: digit
-                }
-            }
-        )
-    }
-
-    /// Encodes as standard Base64, with padding.
-    package static func encodeStandard(_ bytes: some Sequence<UInt8>) -> String {
-        let digits = encode(bytes).utf8.map { digit in
-            switch digit {
-            case UInt8(ascii: "-"): UInt8(ascii: "+")
-            case UInt8(ascii: "_"): UInt8(ascii: "/")
-            default: digit
-            }
-        }
-        return String(
-            decoding: digits + repeatElement(UInt8(ascii: "="), count: -digits.count & 3),
-            as: UTF8.self
-        )
-    }
-
     package static func encode(_ bytes: some Sequence<UInt8>) -> String {
         var text: [UInt8] = []
         var accumulator: UInt32 = 0

@@ -211,21 +211,12 @@ extension HttpReply {
 }
 
 extension HttpRequest {
-    /// Whether the body has this media type, in UTF-8 and without compression.
+    /// Whether the body has this media type, without compression. A `charset` is ignored: JSON and
+    /// forms are UTF-8.
     func hasBody(ofType type: StaticString) -> Bool {
         let types = headers["Content-Type"]
-        guard types.count == 1,
-            headers["Content-Encoding"].allSatisfy({ $0.equals(ignoringCase: "identity") })
-        else { return false }
-        if types[0].equals(ignoringCase: type) { return true }
-        let parts = types[0].split(separator: UInt8(ascii: ";")).map(\.trimmed)
-        guard parts.first?.equals(ignoringCase: type) == true else { return false }
-        let namesOtherCharset = parts.dropFirst().contains { parameter in
-            guard let (name, value) = parameter.cut(at: "="), name.equals(ignoringCase: "charset")
-            else { return false }
-            return !value.equals(ignoringCase: "utf-8") && !value.equals(ignoringCase: "\"utf-8\"")
-        }
-        // Old Java clients name Latin-1 for every body. ASCII is the same in both.
-        return !namesOtherCharset || body.allSatisfy { 1..<0x80 ~= $0 }
+        return types.count == 1
+            && headers["Content-Encoding"].allSatisfy { $0.equals(ignoringCase: "identity") }
+            && types[0].prefix { $0 != UInt8(ascii: ";") }.trimmed.equals(ignoringCase: type)
     }
 }

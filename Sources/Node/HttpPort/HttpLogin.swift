@@ -2,6 +2,7 @@
 
 import ClusterConfig
 import Commands
+import FoundationEssentials
 import HoldfastWire
 import NIOCore
 import NIOPosix
@@ -211,7 +212,7 @@ package struct HttpLogin: Sendable {
     static func credentials(_ headers: HttpHeaders, isUser: ([UInt8]) -> Bool) -> [Reading] {
         guard let (scheme, encoded) = headers["Authorization"].first?.cut(at: " "),
             scheme.equals(ignoringCase: "Basic"),
-            let bytes = Base64URL.decodeStandard(encoded.trimmed),
+            let bytes = Data(base64Encoded: Data(encoded.trimmed)),
             let first = bytes.firstIndex(of: UInt8(ascii: ":"))
         else { return [] }
         let known = bytes.indices.prefix(RequestBounds.userNameBytesMax + 1).filter {

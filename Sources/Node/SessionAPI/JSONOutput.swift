@@ -3,6 +3,7 @@
 // directly instead of building a `JSON` value.
 
 import Bytes
+import FoundationEssentials
 import HoldfastWire
 
 struct JSONOutput {
@@ -93,7 +94,7 @@ struct JSONOutput {
 
     private mutating func write(bytes text: ArraySlice<UInt8>) {
         guard !write(text: text) else { return }
-        append(#"{"base64":"\#(Base64URL.encodeStandard(text))"}"#.utf8)
+        append(#"{"base64":"\#(Data(text).base64EncodedString())"}"#.utf8)
     }
 
     /// Writes a quoted text. Returns `false`, and writes nothing, if the bytes are not UTF-8.

@@ -4,6 +4,7 @@
 
 import Bytes
 import Commands
+import FoundationEssentials
 import HoldfastWire
 
 struct Member: Sendable {
@@ -158,12 +159,12 @@ struct Member: Sendable {
         case .object(let members)
         where members.count == 1 && members[0].name.elementsEqual("base64".utf8):
             guard case .text(let text) = members[0].value,
-                let bytes = Base64URL.decodeStandard(text),
-                Base64URL.encodeStandard(bytes).utf8.elementsEqual(text)
+                let bytes = Data(base64Encoded: Data(text)),
+                bytes.base64EncodedData().elementsEqual(text)
             else {
                 throw Problem(.invalidMember, "in '\(name)', 'base64' must be Base64 with padding")
             }
-            return bytes
+            return Array(bytes)
         default: throw mistake
         }
     }

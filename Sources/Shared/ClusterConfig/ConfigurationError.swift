@@ -18,3 +18,11 @@ package struct ConfigurationError: Error, Hashable, Sendable, CustomStringConver
         if let line { "\(file):\(line): \(problem)" } else { "\(file): \(problem)" }
     }
 }
+
+/// Why a value is refused, in words that follow the name of its setting or option.
+package struct InvalidValue: Error, CustomStringConvertible {
+    package let problem: String
+    package var description: String { "it \(problem)" }
+
+    package init(_ problem: String) { self.problem = problem }
+}

@@ -5,6 +5,7 @@ import Bytes
 import RaftCore
 import Routing
 import Sealing
+import TextFiles
 
 extension ClusterConfiguration {
     /// Reads the file at `path`.
@@ -14,7 +15,8 @@ extension ClusterConfiguration {
 
     package static func read(_ path: String) throws(ConfigurationError) -> String {
         do {
-            return try FileText.read(path, bytesMax: fileBytesMax)
+            return try FileText.read(path, bytesMax: fileBytesMax).trimmedLines
+                .joined(separator: "\n")
         } catch {
             throw ConfigurationError(file: path, problem: "cannot be read: \(error.reason)")
         }
@@ -52,14 +54,10 @@ extension ClusterConfiguration {
         transport = try Self.transport(&root, atRest)
         gateway = try Self.gateway(&root)
         nodes = try Self.nodes(&root, arePlaced: replicas != nil)
-        logLevel = try Self.logLevel(&root)
+        logLevel = try root.choice("log-level") ?? logLevel
         sentinelName = try root.word("sentinel-name") ?? sentinelName
-        if let placement = try root.text("database-0") {
-            guard ["together", "spread"].contains(placement) else {
-                throw root.error("database-0", "must be 'together' or 'spread', not '\(placement)'")
-            }
-            isTogetherWanted = placement == "together"
-        }
+        isTogetherWanted = try root.choice("database-0", of: ["together", "spread"])
+            .map { $0 == "together" }
         scripts = try Self.scripts(&root)
         skippedCommands = try Self.skippedCommands(&root, groupCount: groupCount)
         do {
@@ -72,7 +70,7 @@ extension ClusterConfiguration {
 
     private static func scripts(_ root: inout YAMLMapping) throws(ConfigurationError) -> ScriptRule
     {
-        let rule = try root.text("scripts") ?? "on"
+        let rule = try root.choice("scripts", of: ["on", "listed", "off"]) ?? "on"
         let sums = try root.texts("listed-scripts", example: "[SHA1, SHA1]")
         if let wrong = sums?.first(where: { $0.utf8.count != 40 || !$0.allSatisfy(\.isHexDigit) }) {
             throw root.error(
@@ -86,9 +84,7 @@ extension ClusterConfiguration {
         case ("listed", let sums?): return .listed(Set(sums.map { $0.lowercased() }))
         case ("listed", nil):
             throw root.error("scripts", "needs 'listed-scripts', the SHA-1 sums that may run")
-        case ("on", _):
-            throw root.error("listed-scripts", "can only be used with 'scripts: listed'")
-        default: throw root.error("scripts", "must be 'on', 'listed' or 'off', not '\(rule)'")
+        default: throw root.error("listed-scripts", "can only be used with 'scripts: listed'")
         }
     }
 
@@ -118,12 +114,11 @@ extension ClusterConfiguration {
         throws(ConfigurationError) -> ClusterID?
     {
         var (key, text) = (key, try root.text(key))
-        if let name = try root.text(key + "-file") {
+        if let name = try root.path(key + "-file") {
             guard text == nil else { throw root.error(key, "cannot be used with '\(key)-file'") }
             key += "-file"
             do {
-                text = try FileText.read(path(name, relativeTo: root.file), bytesMax: 256)
-                    .filter { !$0.isWhitespace }
+                text = try FileText.read(name, bytesMax: 256).filter { !$0.isWhitespace }
             } catch {
                 throw root.error(key, "names \(name), which cannot be read: \(error.reason)")
             }
@@ -187,29 +182,15 @@ extension ClusterConfiguration {
         return limits
     }
 
-    private static func logLevel(_ root: inout YAMLMapping) throws(ConfigurationError) -> LogLevel {
-        guard let text = try root.text("log-level") else { return .info }
-        guard let level = LogLevel(rawValue: text) else {
-            let levels = LogLevel.allCases.map(\.rawValue).joined(separator: ", ")
-            throw root.error("log-level", "must be one of \(levels), not '\(text)'")
-        }
-        return level
-    }
-
     private static func reads(_ root: inout YAMLMapping) throws(ConfigurationError) -> Reads {
-        let readMode = try root.text("reads") ?? "quorum"
+        let isLease = try root.choice("reads", of: ["quorum", "lease"]) == "lease"
         let drift = try root.permille("max-clock-drift", in: 1...200)
-        switch readMode {
-        case "quorum":
-            guard drift == nil else {
-                throw root.error("max-clock-drift", "can only be used with 'reads: lease'")
-            }
-            return .quorum
+        guard isLease || drift == nil else {
+            throw root.error("max-clock-drift", "can only be used with 'reads: lease'")
+        }
         // Linux lets a time service change a clock's speed by at most 10.05 % (adjtimex), and
         // chrony uses up to 8.3 %. The rest of the 11 % default allows for hardware drift.
-        case "lease": return .lease(maxClockDriftPermille: drift ?? 110)
-        default: throw root.error("reads", "must be 'quorum' or 'lease', not '\(readMode)'")
-        }
+        return isLease ? .lease(maxClockDriftPermille: drift ?? 110) : .quorum
     }
 
     private static func snapshot(
@@ -240,12 +221,10 @@ extension ClusterConfiguration {
         // The size to which SQLite truncates its write-ahead log.
         var ballast = 64 * mebibyte
         if var section = try root.mapping("disk") {
-            let sizes = 0...1024 * 1024 * mebibyte
+            let sizes = 64 * 1024...1024 * 1024 * mebibyte
             low = try section.size("low", in: mebibyte...sizes.upperBound) ?? low
-            reserve =
-                try section.size("reserve", in: 64 * 1024...sizes.upperBound)
-                ?? min(reserve, low / 2)
-            ballast = try section.size("ballast", in: sizes) ?? ballast
+            reserve = try section.size("reserve", in: sizes) ?? min(reserve, low / 2)
+            ballast = try section.size("ballast", in: sizes, allowsZero: true) ?? ballast
             try section.finish()
             guard reserve < low else {
                 throw section.error("reserve", "must be less than 'disk.low'")
@@ -262,26 +241,18 @@ extension ClusterConfiguration {
         guard var section = try root.mapping("at-rest") else {
             throw root.missing("at-rest", "is missing. \(encryptionHint)")
         }
-        let encryption = try section.text("encryption") ?? "on"
-        let file = try section.text("keys-file")
+        let seals = try section.flag("encryption") ?? true
+        let file = try section.path("keys-file")
         let command = try section.texts("keys-command", example: "[program, argument]")
         try section.finish()
-        guard ["on", "off"].contains(encryption) else {
-            throw section.error("encryption", "must be 'on' or 'off', not '\(encryption)'")
-        }
-        let source: KeySource?
-        switch (file, command) {
-        case (_?, _?):
+        guard file == nil || command == nil else {
             throw section.error("keys-command", "cannot be combined with 'at-rest.keys-file'")
-        case (let file?, nil): source = .file(Self.path(file, relativeTo: section.file))
-        case (nil, let command?): source = .command(command)
-        case (nil, nil):
-            guard encryption == "off" else {
-                throw root.error("at-rest", "names no keys. \(encryptionHint)")
-            }
-            source = nil
         }
-        return AtRest(source: source, seals: encryption == "on")
+        let source = file.map(KeySource.file) ?? command.map(KeySource.command)
+        guard source != nil || !seals else {
+            throw root.error("at-rest", "names no keys. \(encryptionHint)")
+        }
+        return AtRest(source: source, seals: seals)
     }
 
     private static func transport(
@@ -297,20 +268,16 @@ extension ClusterConfiguration {
         }
         guard var section = try root.mapping("transport") else { return nil }
         var transport = Transport()
-        transport.peers = try mode("peers", &section) ?? .tls
-        transport.clients = try mode("clients", &section)
-        let keys = try section.text("keys-file")
-        transport.keys = keys.map { .file(path($0, relativeTo: section.file)) }
-        let certificate = try section.text("certificate")
-        let privateKey = try section.text("private-key")
+        transport.peers = try section.choice("peers") ?? transport.peers
+        transport.clients = try section.choice("clients")
+        transport.keys = try section.path("keys-file").map(KeySource.file)
+        let certificate = try section.path("certificate")
+        let privateKey = try section.path("private-key")
         transport.names = try certificateNames(&section)
         try section.finish()
         switch (certificate, privateKey) {
         case (let certificate?, let key?):
-            transport.files = Transport.Files(
-                certificate: path(certificate, relativeTo: section.file),
-                privateKey: path(key, relativeTo: section.file)
-            )
+            transport.files = Transport.Files(certificate: certificate, privateKey: key)
         case (nil, nil): break
         case (_?, nil): throw section.error("certificate", "needs 'transport.private-key'")
         case (nil, _?): throw section.error("private-key", "needs 'transport.certificate'")
@@ -339,15 +306,11 @@ extension ClusterConfiguration {
         guard texts.count <= Transport.namesMax else {
             throw section.error("names", "must have at most \(Transport.namesMax) items")
         }
-        var names: [String] = []
-        for text in texts {
-            do {
-                names.append(try HostName.parseForCertificate(text))
-            } catch {
-                throw section.error("names", error.problem)
-            }
+        do throws(InvalidValue) {
+            return try texts.map(HostName.parseForCertificate)
+        } catch {
+            throw section.error("names", error.problem)
         }
-        return names
     }
 
     private static func gateway(_ root: inout YAMLMapping) throws(ConfigurationError) -> Gateway {
@@ -369,7 +332,7 @@ extension ClusterConfiguration {
             }
             gateway.trustedProxies.append(range)
         }
-        gateway.rotates = try section.isOn("rotate")
+        gateway.rotates = try section.flag("rotate") ?? false
         if let name = try section.text("place-header") {
             guard isToken(name) else {
                 throw section.error("place-header", "must be a header's name, such as X-Place")
@@ -401,26 +364,6 @@ extension ClusterConfiguration {
             }
     }
 
-    private static func mode(
-        _ key: String,
-        _ section: inout YAMLMapping
-    ) throws(ConfigurationError) -> Transport.Mode? {
-        guard let text = try section.text(key) else { return nil }
-        guard let mode = Transport.Mode(rawValue: text) else {
-            throw section.error(key, "must be 'tls', 'both' or 'plain', not '\(text)'")
-        }
-        return mode
-    }
-
-    /// Resolves a relative path against the directory of the configuration file.
-    private static func path(_ path: String, relativeTo file: String) -> String {
-        let slash = UInt8(ascii: "/")
-        guard path.utf8.first != slash, let end = file.utf8.lastIndex(of: slash) else {
-            return path
-        }
-        return String(decoding: file.utf8[...end], as: UTF8.self) + path
-    }
-
     private static let encryptionHint =
         "Set 'keys-file' under 'at-rest' to the cluster's keys file: no other keys can read the "
         + "data that was encrypted with them. Only for a cluster that never held data, "
@@ -433,7 +376,10 @@ extension ClusterConfiguration {
     ) throws(ConfigurationError) -> [NodeConfiguration] {
         var nodes: [NodeConfiguration] = []
         var ownerByAddress: [String: String] = [:]
-        let items = try root.mappings("nodes")
+        let items = try root.list("nodes")
+        guard !items.isEmpty else {
+            throw root.missing("nodes", "must be a list with an item for each node")
+        }
         guard items.count <= (arePlaced ? 32 : 7) else {
             throw root.error("nodes", "must have at most 7 items, or 32 with 'replicas'")
         }
@@ -481,16 +427,8 @@ extension ClusterConfiguration {
         )
         node.sentinelPort = try item.number("sentinel-port", in: ports)
         node.zone = try item.word("zone")
-        switch try item.text("leads")?.lowercased() ?? "normally" {
-        case "normally": break
-        case "last": node.leadsLast = true
-        case let other: throw item.error("leads", "must be 'normally' or 'last', not '\(other)'")
-        }
-        switch try item.text("join") ?? "false" {
-        case "true", "True", "TRUE", "on", "yes": node.joins = true
-        case "false", "False", "FALSE", "off", "no": break
-        case let other: throw item.error("join", "must be 'true' or 'false', not '\(other)'")
-        }
+        node.leadsLast = try item.choice("leads", of: ["normally", "last"]) == "last"
+        node.joins = try item.flag("join") ?? false
         try item.finish()
         return node
     }

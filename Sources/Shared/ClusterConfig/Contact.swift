@@ -62,10 +62,5 @@ extension NodeConfiguration {
 extension SocketAddress {
     /// The address without its port. A dual-stack socket reports IPv4 addresses as
     /// `::ffff:10.0.0.1`; that prefix is removed.
-    package var host: String? {
-        let ipv4MappedPrefix = "::ffff:"
-        return ipAddress.map {
-            $0.hasPrefix(ipv4MappedPrefix) ? String($0.dropFirst(ipv4MappedPrefix.count)) : $0
-        }
-    }
+    package var host: String? { ipAddress.map { String($0.trimmingPrefix("::ffff:")) } }
 }

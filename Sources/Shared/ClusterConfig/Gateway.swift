@@ -96,13 +96,10 @@ package struct Gateway: Hashable, Sendable {
 
 extension Gateway {
     mutating func readPublicRoutes(_ section: inout YAMLMapping) throws(ConfigurationError) {
-        let oauth = try section.text("oauth") ?? "off"
-        guard ["standard", "on", "off"].contains(oauth) else {
-            throw section.error("oauth", "must be 'standard', 'on' or 'off', not '\(oauth)'")
-        }
+        let oauth = try section.choice("oauth", of: ["standard", "on", "off"]) ?? "off"
         servesOAuth = oauth != "off"
         isOAuthStandard = oauth == "standard"
-        bindsCookies = try section.isOn("bound-cookies")
+        bindsCookies = try section.flag("bound-cookies") ?? false
         let example = "such as https://app.example.com"
         guard let text = try section.text("public-url") else {
             guard servesOAuth || bindsCookies else { return }
@@ -111,19 +108,9 @@ extension Gateway {
                 "needs gateway.public-url: the proxy's address for clients, \(example)"
             )
         }
-        publicURL = PublicURL(ArraySlice(text.utf8))
+        publicURL = PublicURL(text)
         guard publicURL != nil else {
             throw section.error("public-url", "must be a URL in ASCII without a query, \(example)")
         }
-    }
-}
-
-extension YAMLMapping {
-    mutating func isOn(_ key: String) throws(ConfigurationError) -> Bool {
-        let value = try text(key) ?? "off"
-        guard ["on", "off"].contains(value) else {
-            throw error(key, "must be 'on' or 'off', not '\(value)'")
-        }
-        return value == "on"
     }
 }

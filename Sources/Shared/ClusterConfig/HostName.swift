@@ -1,25 +1,23 @@
 // Parses host names and addresses in a configuration. Common ways to write them are accepted;
 // others are rejected with the reason.
 
+package import FoundationEssentials
 import Glibc
 
 package enum HostName {
-    package struct Invalid: Error { package var problem: String }
-
     /// Returns the host in `text`. An IPv6 address may be in brackets, as it is before a port.
-    package static func parse(_ text: String) throws(Invalid) -> String {
+    package static func parse(_ text: String) throws(InvalidValue) -> String {
         if text.hasPrefix("["), text.hasSuffix("]") {
             let inner = String(text.dropFirst().dropLast())
             if isIPv6(inner) { return inner }
         }
         guard !isIPv6(text) else { return text }
         guard !text.utf8.contains(UInt8(ascii: "/")) else {
-            throw Invalid(problem: "must be only a name or an address, not '\(text)'")
+            throw InvalidValue("must be only a name or an address, not '\(text)'")
         }
         guard !text.utf8.contains(UInt8(ascii: ":")) else {
-            throw Invalid(
-                problem:
-                    "must not include a port, unlike '\(text)': the ports have their own settings"
+            throw InvalidValue(
+                "must not include a port, unlike '\(text)': the ports have their own settings"
             )
         }
         return text
@@ -27,7 +25,7 @@ package enum HostName {
 
     /// Returns the address or name in `text`, as a certificate contains it. A name may begin with
     /// `*.`.
-    package static func parseForCertificate(_ text: String) throws(Invalid) -> String {
+    package static func parseForCertificate(_ text: String) throws(InvalidValue) -> String {
         let host = try parse(text)
         let isVisible = host.utf8.allSatisfy { (0x21...0x7e).contains($0) }
         if isVisible, isAddress(host), !isWildcard(host) { return host }
@@ -41,14 +39,14 @@ package enum HostName {
             // A name that ends in a number is a mistyped address.
             labels.last?.allSatisfy({ digits.contains($0) }) == false
         else {
-            throw Invalid(
-                problem: "must be host names in ASCII or addresses, such as lb.example.com, "
+            throw InvalidValue(
+                "must be host names in ASCII or addresses, such as lb.example.com, "
                     + "*.example.com or 10.0.0.5, not '\(text)'"
             )
         }
         guard !name.hasSuffix(Transport.internalSuffix) else {
-            throw Invalid(
-                problem: "must not include '\(text)': nodes identify each other by names that end "
+            throw InvalidValue(
+                "must not include '\(text)': nodes identify each other by names that end "
                     + "in '\(Transport.internalSuffix)'"
             )
         }
@@ -74,12 +72,8 @@ package enum HostName {
 
     /// Returns whether a connection between two addresses stays on one machine.
     package static func isSameHost(_ local: String, _ remote: String) -> Bool {
-        // A dual-stack socket shows IPv4 addresses in this form.
-        let ipv4MappedPrefix = "::ffff:"
-        let address =
-            remote.hasPrefix(ipv4MappedPrefix)
-            ? String(remote.dropFirst(ipv4MappedPrefix.count)) : remote
-        return remote == local || isLoopback(address)
+        // A dual-stack socket shows IPv4 addresses with this prefix.
+        remote == local || isLoopback(String(remote.trimmingPrefix("::ffff:")))
     }
 
     private static func isIPv6(_ host: String) -> Bool { bytes(of: host)?.count == 16 }
@@ -91,5 +85,16 @@ package enum HostName {
         // A link-local address may include its interface: fe80::1%eth0.
         let address = String(host.prefix { $0 != "%" })
         return inet_pton(AF_INET6, address, &bytes) == 1 ? bytes : nil
+    }
+}
+
+extension URLComponents {
+    /// Returns the host without brackets, and the port; `nil` if either is invalid.
+    package func endpoint(defaultPort: Int) -> (host: String, port: Int)? {
+        guard let host = try? host.map(HostName.parse), !host.isEmpty,
+            host.utf8.allSatisfy({ $0 > 0x20 && $0 != 0x7f }),
+            let port = rangeOfPort == nil ? defaultPort : port, 1...65_535 ~= port
+        else { return nil }
+        return (host, port)
     }
 }

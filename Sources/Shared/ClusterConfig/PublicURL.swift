@@ -1,6 +1,8 @@
 // The address under which clients reach the gateway's routes, in a form that can be compared
 // (RFC 3986 6.2.2 and 6.2.3).
 
+import FoundationEssentials
+
 package struct PublicURL: Hashable, Sendable, CustomStringConvertible {
     /// Scheme and host in lower case, with the port unless it is the scheme's default.
     package let origin: String
@@ -9,20 +11,14 @@ package struct PublicURL: Hashable, Sendable, CustomStringConvertible {
 
     /// Returns `nil` for a URL with a user, a query or a fragment, or with characters that a header
     /// would have to quote.
-    package init?(_ text: ArraySlice<UInt8>) {
-        let parts = text.split(
-            separator: UInt8(ascii: "/"),
-            maxSplits: 3,
-            omittingEmptySubsequences: false
-        )
-        guard text.allSatisfy({ 0x21...0x7e ~= $0 && !"\"#,;<>?@\\".utf8.contains($0) }),
-            parts.count >= 3, parts[1].isEmpty, !parts[2].isEmpty
+    package init?(_ text: String) {
+        guard !text.utf8.contains(where: "#,;?@".utf8.contains),
+            let url = URLComponents(string: text, encodingInvalidCharacters: false),
+            let scheme = url.scheme?.lowercased(), let usual = ["http": 80, "https": 443][scheme],
+            let port = url.endpoint(defaultPort: usual)?.port, let host = url.percentEncodedHost
         else { return nil }
-        let start = String(decoding: text[..<parts[2].endIndex], as: UTF8.self).lowercased()
-        guard start.hasPrefix("https://") || start.hasPrefix("http://") else { return nil }
-        let port = start.hasPrefix("https") ? ":443" : ":80"
-        origin = start.hasSuffix(port) ? String(start.dropLast(port.count)) : start
-        path = String(decoding: text[parts[2].endIndex...], as: UTF8.self)
+        origin = "\(scheme)://\(host.lowercased())" + (port == usual ? "" : ":\(port)")
+        path = url.percentEncodedPath
     }
 
     package var isEncrypted: Bool { origin.utf8.starts(with: "https:".utf8) }

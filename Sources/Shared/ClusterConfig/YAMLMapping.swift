@@ -2,11 +2,13 @@
 // invalid one with its line. `finish` rejects keys that were not read, so that a misspelled setting
 // is not silently ignored. A key whose value is null counts as absent.
 
+import TextFiles
+
 /// The keys and values of a YAML mapping.
 package struct YAMLMapping {
     let file: String
     /// The path of this mapping, for messages: "timing", "nodes[2]"; empty for the whole file.
-    let path: String
+    private let path: String
     package let line: Int?
     private let values: [String: YAMLNode]
     private let keys: [(name: String, line: Int?)]
@@ -42,11 +44,8 @@ package struct YAMLMapping {
 
     /// Reads a whole file.
     package init(path: String) throws(ConfigurationError) {
-        try self.init(
-            YAMLNode(parsing: ClusterConfiguration.read(path), file: path),
-            file: path,
-            path: ""
-        )
+        let text = try ClusterConfiguration.read(path)
+        try self.init(YAMLNode(parsing: text, file: path), file: path, path: "")
     }
 
     /// Returns an error that names `key` and the line of its value.
@@ -110,15 +109,42 @@ package struct YAMLMapping {
         guard let nearest = Spelling.nearest(to: key, among: unread.map(\.name)) else {
             return error(key, problem)
         }
-        return misspelled(nearest, for: key)
+        return unknown(nearest, "did you mean '\(key)'?")
     }
 
-    private func misspelled(_ key: String, for known: String) -> ConfigurationError {
-        ConfigurationError(
-            file: file,
-            line: keys.first { $0.name == key }?.line,
-            problem: "'\(fullPath(key))' is not known; did you mean '\(known)'?"
-        )
+    private func unknown(_ key: String, _ advice: String) -> ConfigurationError {
+        let line = keys.first { $0.name == key }?.line
+        return .init(file: file, line: line, problem: "'\(fullPath(key))' is not known; \(advice)")
+    }
+
+    /// Reads a string, and converts it; `nil` if the key is absent.
+    package mutating func value<Value>(
+        _ key: String,
+        _ convert: (String) throws(InvalidValue) -> Value
+    ) throws(ConfigurationError) -> Value? {
+        guard let text = try text(key) else { return nil }
+        do { return try convert(text) } catch { throw self.error(key, error.problem) }
+    }
+
+    /// Reads one of `words`, in any letter case; `nil` if the key is absent.
+    package mutating func choice(_ key: String, of words: [String]) throws(ConfigurationError)
+        -> String?
+    {
+        guard let text = try text(key) else { return nil }
+        guard !words.contains(text.lowercased()) else { return text.lowercased() }
+        let others = words.dropLast().joined(separator: "', '")
+        throw error(key, "must be '\(others)' or '\(words[words.count - 1])', not '\(text)'")
+    }
+
+    mutating func choice<Value: CaseIterable & RawRepresentable<String>>(_ key: String)
+        throws(ConfigurationError) -> Value?
+    {
+        try choice(key, of: Value.allCases.map(\.rawValue)).flatMap(Value.init)
+    }
+
+    /// Reads a path, which may be relative to the file; `nil` if the key is absent.
+    package mutating func path(_ key: String) throws(ConfigurationError) -> String? {
+        try text(key).map { $0.utf8.starts(with: "/".utf8) ? $0 : splitPath(file).directory + $0 }
     }
 
     /// Reads a string without spaces, of at most 255 bytes: a name or a host.
@@ -138,12 +164,7 @@ package struct YAMLMapping {
 
     /// Reads a host name or address without a port; `nil` if the key is absent.
     mutating func host(_ key: String) throws(ConfigurationError) -> String? {
-        guard let word = try word(key) else { return nil }
-        do {
-            return try HostName.parse(word)
-        } catch {
-            throw self.error(key, error.problem)
-        }
+        try word(key) == nil ? nil : value(key, HostName.parse)
     }
 
     mutating func requiredHost(_ key: String) throws(ConfigurationError) -> String {
@@ -181,56 +202,43 @@ package struct YAMLMapping {
         in range: ClosedRange<Int>
     ) throws(ConfigurationError) -> Int? {
         guard let text = try text(key) else { return nil }
-        let problem =
-            "must be a duration from \(range.lowerBound)ms to \(range.upperBound)ms, such as "
-            + "'50ms' or '5s'"
-        let (digits, scale): (Substring, Int) =
-            if text.hasSuffix("ms") { (text.dropLast(2), 1) } else { (text.dropLast(), 1_000) }
-        guard text.hasSuffix("s"), let count = Int(digits) else { throw error(key, problem) }
-        let (milliseconds, overflow) = count.multipliedReportingOverflow(by: scale)
-        guard !overflow, range.contains(milliseconds) else { throw error(key, problem) }
-        return milliseconds
+        guard let span = TimeSpan(text), span.hasUnit || span.milliseconds == 0,
+            range.contains(span.milliseconds)
+        else {
+            throw error(
+                key,
+                "must be a duration from \(range.lowerBound)ms to \(range.upperBound)ms, such as "
+                    + "'50ms' or '5s'"
+            )
+        }
+        return span.milliseconds
     }
 
-    /// Reads a size such as `1048576`, `64KiB`, `1MiB` or `4GiB`, in bytes; `nil` if the key is
-    /// absent.
+    /// Reads a `ByteSize`, in bytes; `nil` if the key is absent.
     package mutating func size(
         _ key: String,
-        in range: ClosedRange<Int>
+        in range: ClosedRange<Int>,
+        allowsZero: Bool = false
     ) throws(ConfigurationError) -> Int? {
-        guard let text = try text(key) else { return nil }
-        let problem =
-            "must be a size from \(range.lowerBound) to \(range.upperBound) bytes, such as "
-            + "'65536', '64KiB', '1MiB' or '4GiB'"
-        guard let bytes = ByteSize(text)?.bytes, range.contains(bytes) else {
-            throw error(key, problem)
+        try value(key) { text throws(InvalidValue) in
+            try ByteSize(text, in: range, allowsZero: allowsZero).bytes
         }
-        return bytes
     }
 
-    /// Reads a percentage such as `1%` or `0.5%`, in permille; `nil` if the key is absent. `-0.5%`
-    /// is read as `0.5%`, as in the first release, whose configurations must stay valid.
+    /// Reads a percentage such as `1%` or `0.5%`, in permille; `nil` if the key is absent.
     mutating func permille(
         _ key: String,
         in range: ClosedRange<Int>
     ) throws(ConfigurationError) -> Int? {
-        guard let text = try text(key) else { return nil }
-        let bounds = [range.lowerBound, range.upperBound].map { "\($0 / 10).\($0 % 10)%" }
-        let problem =
-            "must be a percentage from \(bounds[0]) to \(bounds[1]), such as '1%' or '0.5%'"
-        let parts = text.dropLast().split(separator: ".", omittingEmptySubsequences: false)
-        guard text.hasSuffix("%"), (1...2).contains(parts.count), let whole = Int(parts[0]),
-            (0...100).contains(whole)
-        else { throw error(key, problem) }
-        var tenths = whole * 10
-        if parts.count == 2 {
-            guard parts[1].utf8.count == 1, let tenth = Int(parts[1]), tenth >= 0 else {
-                throw error(key, problem)
-            }
-            tenths += tenth
+        guard let parts = try text(key).map(Quantity.all) else { return nil }
+        if parts.map(\.unit) == ["%"], let count = parts[0].exact(times: 10), range ~= count {
+            return count
         }
-        guard range.contains(tenths) else { throw error(key, problem) }
-        return tenths
+        let bounds = [range.lowerBound, range.upperBound].map { "\($0 / 10).\($0 % 10)%" }
+        throw error(
+            key,
+            "must be a percentage from \(bounds[0]) to \(bounds[1]), such as '1%' or '0.5%'"
+        )
     }
 
     /// Reads a nested mapping; `nil` if the key is absent.
@@ -240,26 +248,14 @@ package struct YAMLMapping {
         return try YAMLMapping(node, file: file, path: fullPath(key))
     }
 
-    /// Reads a list of mappings, which must not be empty.
-    mutating func mappings(_ key: String) throws(ConfigurationError) -> [YAMLMapping] {
-        consumedKeys.insert(key)
-        guard let sequence = values[key]?.items, !sequence.isEmpty else {
-            let problem = "must be a list with an item for each node"
-            throw values[key] == nil ? missing(key, problem) : error(key, problem)
-        }
-        var items: [YAMLMapping] = []
-        for (index, node) in sequence.enumerated() {
-            items.append(try YAMLMapping(node, file: file, path: "\(fullPath(key))[\(index)]"))
-        }
-        return items
-    }
-
     /// Reads a list of mappings, which may be absent or empty.
     package mutating func list(_ key: String) throws(ConfigurationError) -> [YAMLMapping] {
         consumedKeys.insert(key)
         guard let node = values[key] else { return [] }
         guard let items = node.items else { throw error(key, "must be a list") }
-        return items.isEmpty ? [] : try mappings(key)
+        return try items.indices.map { index throws(ConfigurationError) in
+            try YAMLMapping(items[index], file: file, path: "\(fullPath(key))[\(index)]")
+        }
     }
 
     /// Reads mappings whose names the file chooses.
@@ -281,7 +277,7 @@ package struct YAMLMapping {
         case nil: nil
         case "true", "yes", "on": true
         case "false", "no", "off": false
-        default: throw error(key, "must be true or false")
+        default: throw error(key, "must be 'on' or 'off', or 'true' or 'false'")
         }
     }
 
@@ -292,16 +288,9 @@ package struct YAMLMapping {
 
     /// Throws an error for the first key that was not read.
     package func finish() throws(ConfigurationError) {
-        for key in keys where !consumedKeys.contains(key.name) {
-            if let known = Spelling.nearest(to: key.name, among: consumedKeys.sorted()) {
-                throw misspelled(key.name, for: known)
-            }
-            throw ConfigurationError(
-                file: file,
-                line: key.line,
-                problem: "'\(fullPath(key.name))' is not known; allowed here: "
-                    + consumedKeys.sorted().joined(separator: ", ")
-            )
-        }
+        guard let key = keys.first(where: { !consumedKeys.contains($0.name) })?.name else { return }
+        let known = consumedKeys.sorted()
+        let advice = Spelling.nearest(to: key, among: known).map { "did you mean '\($0)'?" }
+        throw unknown(key, advice ?? "allowed here: " + known.joined(separator: ", "))
     }
 }

@@ -2,6 +2,7 @@
 // scalars stay text, except null: `YAMLMapping` gives them their types.
 
 import CYAML
+import TextFiles
 
 /// A value in a YAML document.
 struct YAMLNode {
@@ -157,15 +158,14 @@ private final class YAMLParser {
             parser.error == YAML_READER_ERROR
             ? input.prefix(parser.problem_offset).count { $0 == UInt8(ascii: "\n") }
             : parser.problem_mark.line
-        let text = input.dropLast().split(
-            separator: UInt8(ascii: "\n"),
-            omittingEmptySubsequences: false
-        ).dropFirst(line).first
-        let hasTab = text?.first { $0 != UInt8(ascii: " ") } == UInt8(ascii: "\t")
-        throw error(
-            "is not YAML: \(problem)" + (hasTab ? "; indent with spaces, not tabs" : ""),
-            line + 1
-        )
+        let lines = String(decoding: input.dropLast(), as: UTF8.self).trimmedLines
+        var hint = ""
+        if lines.dropFirst(line).first?.first(where: { $0 != " " }) == "\t" {
+            hint = "; indent with spaces, not tabs"
+        } else if let index = lines.prefix(line + 1).lastIndex(where: { $0.contains("\u{a0}") }) {
+            hint = "; replace the no-break space in line \(index + 1) with a space"
+        }
+        throw error("is not YAML: \(problem)\(hint)", line + 1)
     }
 
     func error(_ problem: String, _ line: Int) -> ConfigurationError {

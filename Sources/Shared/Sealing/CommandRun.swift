@@ -1,81 +1,32 @@
 // Runs a command, collects its output up to a limit, and kills it if it takes too long or prints
 // too much.
 //
-// In: the program with its arguments, and a time limit. Out: how it ended, and what it printed. It
+// In: the program with its arguments, and a time limit. Out: what it printed, or why it failed. It
 // must never leak a descriptor, run a shell, or wait without a limit. It leaves the command running
 // only if it cannot be killed. It blocks its thread and polls the child every few milliseconds
 // instead of waiting for signals, which belong to the whole process.
 
 import Glibc
 
-/// The result of a command.
-struct CommandResult {
-    enum Outcome {
-        case ended(CommandExitStatus)
-        case timedOut
-        case tooMuchOutput
-    }
-
-    var outcome: Outcome
-    var output: [UInt8]
-    var errorOutput: String
-}
-
 enum CommandRun {
-    /// Runs a command. The first argument is a path, or a program in PATH.
-    static func run(
-        _ arguments: [String],
-        limit: Duration
-    ) throws(KeySourceError) -> CommandResult {
-        var output = try PipeEnds(for: arguments[0])
-        defer { output.close() }
-        var errorOutput = try PipeEnds(for: arguments[0])
-        defer { errorOutput.close() }
+    /// Returns the output of a command that succeeds. The first argument is a path, or a program in
+    /// PATH.
+    static func run(_ arguments: [String], limit: Duration) throws(KeySourceError) -> [UInt8] {
+        // Each is a read end and a write end. The write ends stay open here, because `Child` does
+        // not wait for the end of a stream.
+        var (output, errors): ([CInt], [CInt]) = ([-1, -1], [-1, -1])
+        defer { for end in output + errors where end >= 0 { close(end) } }
         let pid: pid_t
-        do {
-            pid = try Spawn.inBackground(
-                arguments,
-                output: output.writeEnd,
-                errorOutput: errorOutput.writeEnd
-            )
+        do throws(Spawn.Failure) {
+            guard pipe(&output) == 0, pipe(&errors) == 0 else { throw Spawn.Failure(code: errno) }
+            for end in output + errors { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+            pid = try Spawn.inBackground(arguments, output: output[1], errorOutput: errors[1])
         } catch {
             throw .notStarted(command: arguments[0], reason: error.reason)
         }
-        // Close the parent's write ends; otherwise the pipes would never reach end of file.
-        output.closeWriteEnd()
-        errorOutput.closeWriteEnd()
-        var child = Child(pid: pid, output: output.readEnd, errorOutput: errorOutput.readEnd)
-        return child.watch(until: .now + limit)
-    }
-}
-
-/// The two ends of a pipe, closed in child processes unless passed on. -1 when closed.
-private struct PipeEnds {
-    private(set) var readEnd: CInt
-    private(set) var writeEnd: CInt
-
-    init(for command: String) throws(KeySourceError) {
-        var ends: [CInt] = [-1, -1]
-        guard pipe(&ends) == 0 else {
-            throw .notStarted(command: command, reason: String(cString: strerror(errno)))
-        }
-        // Opening and setting the flag are two steps (Swift does not see pipe2): a process that
-        // another thread starts in between holds these ends too. So `Child` does not rely on the
-        // end of file.
-        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        readEnd = ends[0]
-        writeEnd = ends[1]
-    }
-
-    mutating func closeWriteEnd() {
-        if writeEnd >= 0 { Glibc.close(writeEnd) }
-        writeEnd = -1
-    }
-
-    mutating func close() {
-        closeWriteEnd()
-        if readEnd >= 0 { Glibc.close(readEnd) }
-        readEnd = -1
+        var child = Child(pid: pid, output: output[0], errorOutput: errors[0])
+        defer { child.kill() }
+        return try child.finish(arguments[0], within: limit)
     }
 }
 
@@ -88,7 +39,7 @@ private struct Child {
     private static let killTimeout = Duration.seconds(1)
 
     private let pid: pid_t
-    /// Standard output and standard error; -1, which `poll` skips, after the end of a stream.
+    /// Standard output and standard error.
     private var streams: [pollfd]
     /// Set after `waitpid`: from then on the PID may be reused.
     private var exitStatus: CommandExitStatus?
@@ -101,25 +52,31 @@ private struct Child {
         streams = [output, errorOutput].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
     }
 
-    /// Returns when the child has ended or was killed.
-    mutating func watch(until deadline: ContinuousClock.Instant) -> CommandResult {
-        let outcome = outcome(until: deadline)
-        kill()
-        return CommandResult(outcome: outcome, output: output, errorOutput: errorOutput.text)
-    }
-
-    private mutating func outcome(
-        until deadline: ContinuousClock.Instant
-    ) -> CommandResult.Outcome {
+    /// Waits for the child, and returns its output. `command` is its name in errors.
+    mutating func finish(_ command: String, within limit: Duration) throws(KeySourceError)
+        -> [UInt8]
+    {
+        let deadline = ContinuousClock.now + limit
         while true {
             // Reap before reading: once the child has exited, all its output is in the pipes.
             reap()
             let hasMore = receive(waiting: exitStatus == nil ? Self.pollMilliseconds : 0)
-            if output.count > Limits.commandOutputBytesMax { return .tooMuchOutput }
+            guard output.count <= Limits.commandOutputBytesMax else {
+                throw .tooMuchOutput(command: command, errorOutput: errorOutput.text)
+            }
             // Does not wait for the end of the streams: a process that the command left running may
             // hold them.
-            if let exitStatus, !hasMore { return .ended(exitStatus) }
-            if ContinuousClock.now >= deadline { return .timedOut }
+            if let exitStatus, !hasMore {
+                guard exitStatus != .exitCode(0) else { return output }
+                throw .failed(
+                    command: command,
+                    exitStatus: exitStatus,
+                    errorOutput: errorOutput.text
+                )
+            }
+            guard ContinuousClock.now < deadline else {
+                throw .timedOut(command: command, limit: limit, errorOutput: errorOutput.text)
+            }
         }
     }
 
@@ -130,23 +87,14 @@ private struct Child {
         // Interrupted: the caller checks the time and calls again.
         guard count >= 0 else { return true }
         for index in streams.indices where streams[index].revents != 0 {
-            let bytes = read(streams[index].fd, &chunk, chunk.count)
-            if bytes > 0 {
-                appendOutput(chunk[..<bytes], from: index)
-            } else if bytes == 0 || errno != EINTR {
-                streams[index].fd = -1
+            let length = max(0, read(streams[index].fd, &chunk, chunk.count))
+            if index == 0 {
+                output += chunk[..<length]
+            } else {
+                errorOutput.append(chunk[..<length])
             }
         }
         return count > 0
-    }
-
-    /// Keeps what the child has printed: stream 0 is standard output, the other standard error.
-    private mutating func appendOutput(_ bytes: ArraySlice<UInt8>, from index: Int) {
-        if index == 0 {
-            output += bytes
-        } else {
-            errorOutput.append(bytes)
-        }
     }
 
     /// Checks whether the child has ended, and reaps it.
@@ -156,7 +104,7 @@ private struct Child {
 
     /// Kills the child if it is running. Until it is reaped, its PID and process group id cannot be
     /// reused.
-    private mutating func kill() {
+    mutating func kill() {
         guard exitStatus == nil else { return }
         Glibc.kill(-pid, SIGKILL)
         let deadline = ContinuousClock.now + Self.killTimeout

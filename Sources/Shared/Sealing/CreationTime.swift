@@ -1,6 +1,7 @@
 // A time that operators read, such as when a key was created or a backup was taken. Its text is an
 // ISO 8601 UTC time to the second, in exactly one form: 2026-11-27T22:40:00Z.
 
+import FoundationEssentials
 import Glibc
 
 /// A time in whole seconds, from the beginning of 1970 to the end of 9999.
@@ -33,39 +34,15 @@ extension CreationTime: Comparable {
 extension CreationTime: LosslessStringConvertible {
     /// Returns `nil` unless the text has exactly the form of `description`.
     package init?(_ text: String) {
-        guard text.utf8.count == 20 else { return nil }
-        let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
-        let numbers = text.utf8.split { !digits.contains($0) }
-            .compactMap { CInt(String(decoding: $0, as: UTF8.self)) }
-        guard numbers.count == 6 else { return nil }
-        var parts = tm()
-        // Numbers parsed from digits are not negative, so none of these can underflow.
-        parts.tm_year = numbers[0] - 1900
-        parts.tm_mon = numbers[1] - 1
-        parts.tm_mday = numbers[2]
-        parts.tm_hour = numbers[3]
-        parts.tm_min = numbers[4]
-        parts.tm_sec = numbers[5]
-        self.init(unixSeconds: Int64(timegm(&parts)))
-        // `timegm` is lenient: it moves February 30 to March, and the separators were not checked.
+        guard text.utf8.count == 20, let date = try? Date(text, strategy: .iso8601) else {
+            return nil
+        }
+        self.init(unixSeconds: Int64(date.timeIntervalSince1970))
+        // The parser moves February 30 to March.
         guard description == text else { return nil }
     }
 
     package var description: String {
-        var seconds = time_t(unixSeconds)
-        var parts = tm()
-        // Cannot fail for a year of four digits.
-        gmtime_r(&seconds, &parts)
-        let date = [
-            Self.padded(parts.tm_year + 1900, to: 4), Self.padded(parts.tm_mon + 1, to: 2),
-            Self.padded(parts.tm_mday, to: 2),
-        ]
-        let time = [parts.tm_hour, parts.tm_min, parts.tm_sec].map { Self.padded($0, to: 2) }
-        return date.joined(separator: "-") + "T" + time.joined(separator: ":") + "Z"
-    }
-
-    private static func padded(_ number: CInt, to width: Int) -> String {
-        let digits = String(number)
-        return String(repeating: "0", count: max(0, width - digits.count)) + digits
+        Date(timeIntervalSince1970: TimeInterval(unixSeconds)).formatted(.iso8601)
     }
 }

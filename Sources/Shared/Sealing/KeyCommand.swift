@@ -21,19 +21,9 @@ package enum KeyCommand {
         guard let command = arguments.first, !command.isEmpty,
             !arguments.contains(where: { $0.utf8.contains(0) })
         else { throw .noCommand }
-        let result = try CommandRun.run(arguments, limit: limit)
-        switch result.outcome {
-        case .ended(.exitCode(0)):
-            break
-        case .ended(let exitStatus):
-            throw .failed(command: command, exitStatus: exitStatus, errorOutput: result.errorOutput)
-        case .timedOut:
-            throw .timedOut(command: command, limit: limit, errorOutput: result.errorOutput)
-        case .tooMuchOutput:
-            throw .tooMuchOutput(command: command, errorOutput: result.errorOutput)
-        }
+        let output = try CommandRun.run(arguments, limit: limit)
         do {
-            return try KeyRing(decoding: result.output)
+            return try KeyRing(decoding: output)
         } catch {
             throw .unreadable(source: command, error)
         }

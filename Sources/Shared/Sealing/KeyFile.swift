@@ -7,6 +7,7 @@
 // except this one and the temporary file that replaces it.
 
 import Glibc
+import TextFiles
 
 /// Reads and writes keys files.
 package enum KeyFile {
@@ -34,7 +35,15 @@ package enum KeyFile {
         guard KeyFileAccess.current.allows(status) else {
             throw .openToOthers(path, mode: status.st_mode & 0o7777)
         }
-        let bytes = try readAll(file, path)
+        guard status.st_size <= Limits.ringBytesMax else {
+            throw .unreadable(source: path, .tooLong)
+        }
+        let bytes: [UInt8]
+        do {
+            bytes = try FileText.bytes(of: file, bytesMax: Limits.ringBytesMax)
+        } catch {
+            throw .io(call: "read", path: path, reason: error.reason)
+        }
         do {
             return try KeyRing(decoding: bytes)
         } catch {
@@ -110,20 +119,6 @@ package enum KeyFile {
         }
     }
 
-    /// Returns the file's bytes. Stops reading once they exceed the maximum size of a ring.
-    private static func readAll(_ file: CInt, _ path: String) throws(KeySourceError) -> [UInt8] {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: Limits.ringBytesMax)
-        while bytes.count <= Limits.ringBytesMax {
-            let count = Glibc.read(file, &chunk, chunk.count)
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw .systemError("read", path) }
-            guard count > 0 else { break }
-            bytes += chunk[..<count]
-        }
-        return bytes
-    }
-
     /// Creates and syncs a file that only its owner, and `group` if given, can read.
     private static func createFile(
         _ path: String,
@@ -155,8 +150,7 @@ package enum KeyFile {
     }
 
     private static func syncDirectory(of path: String) throws(KeySourceError) {
-        // Includes the slash: the directory of "/keys" is "/".
-        let directory = path.unicodeScalars.lastIndex(of: "/").map { "\(path[..<$0])/" } ?? "."
+        let directory = splitPath(path).directory + "."
         let handle = Glibc.open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard handle >= 0 else { throw .systemError("open", directory) }
         defer { Glibc.close(handle) }

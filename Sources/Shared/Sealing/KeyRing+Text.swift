@@ -12,6 +12,7 @@
 // directly from the input; only other words become strings.
 
 import Bytes
+import TextFiles
 
 extension KeyRing {
     static let formatVersion: UInt32 = 1
@@ -35,16 +36,9 @@ extension KeyRing {
         return bytes
     }
 
-    /// Decodes a ring in any encoding that `UserText` accepts. Parsing is lenient, but the result
-    /// must encode to the same words.
+    /// Decodes a ring. Parsing is lenient, but the result must encode to the same words.
     package init(decoding bytes: [UInt8]) throws(KeyRingError) {
         guard bytes.count <= Limits.ringBytesMax else { throw .tooLong }
-        var bytes = bytes
-        do {
-            try UserText.normalize(&bytes)
-        } catch {
-            throw .notText(error)
-        }
         let lines = Line.all(of: bytes)
         try Self.checkHeader(lines.first)
         guard let end = lines.lastIndex(where: { $0.words[0].equals("crc32c") }) else {
@@ -105,8 +99,7 @@ private struct Line {
     let words: [Word]
 
     static func all(of bytes: [UInt8]) -> [Line] {
-        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        return lines.enumerated().compactMap { index, line in
+        bytes.asciiLines.enumerated().compactMap { index, line in
             let words = line.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
                 .map { Word(bytes: $0) }
             return words.isEmpty ? nil : Line(number: index + 1, words: words)
@@ -114,7 +107,7 @@ private struct Line {
     }
 }
 
-/// Bytes between blanks. `text` repairs invalid UTF-8, which then matches no word of a ring.
+/// Bytes between blanks.
 private struct Word {
     let bytes: ArraySlice<UInt8>
 

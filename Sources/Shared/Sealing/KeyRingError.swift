@@ -2,14 +2,10 @@
 // next. None quotes anything from a key's line except its number and id, because error texts end up
 // in logs. None suggests creating new keys, because data may be sealed with the old ones.
 
-package import Bytes
-
 /// Why a ring cannot be parsed or modified.
 package enum KeyRingError: Error, Hashable, Sendable {
     // Parsing errors.
 
-    /// The bytes are not text.
-    case notText(UserTextError)
     /// The first line is not the header of a keys file.
     case missingHeader
     /// This build does not know the format.
@@ -48,8 +44,6 @@ package enum KeyRingError: Error, Hashable, Sendable {
 extension KeyRingError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .notText(let error):
-            "\(error). If it is not the keys file: \(Self.restoreHint)"
         case .missingHeader:
             "this is not the text of a keys file: the first line must be 'holdfast keys 1'. "
                 + Self.restoreHint

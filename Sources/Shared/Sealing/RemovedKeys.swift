@@ -3,7 +3,7 @@
 // Each key gets a keys file of its own, with its id in the name. So the files of several years or
 // machines can be collected in one place, and none overwrites another key.
 
-import Glibc
+import TextFiles
 
 /// The files `FILE.removed-KEY` beside a keys file.
 package struct RemovedKeys {
@@ -25,17 +25,8 @@ package struct RemovedKeys {
     /// Returns the keys that can be read, oldest first. The others may not be needed; a caller
     /// that misses a key reports that.
     package func readable() -> [KeyRing] {
-        let slash = prefix.utf8.lastIndex(of: UInt8(ascii: "/"))
-        let parent = slash.map { String(decoding: prefix.utf8[...$0], as: UTF8.self) } ?? "."
-        guard let directory = opendir(parent) else { return [] }
-        defer { closedir(directory) }
-        var keys: Set<KeyID> = []
-        while let entry = readdir(directory) {
-            let name = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
-            if let key = KeyID(String(decoding: name.suffix(16), as: UTF8.self)) {
-                keys.insert(key)
-            }
-        }
+        let names = fileNames(in: splitPath(prefix).directory)
+        let keys = Set(names.compactMap { KeyID(String($0.suffix(16))) })
         return keys.compactMap { try? KeyFile.read(path(of: $0)) }
             .sorted { $0.entries[0].created.unixSeconds < $1.entries[0].created.unixSeconds }
     }

@@ -8,6 +8,7 @@ import Glibc
 import HoldfastAdmin
 public import HoldfastClient
 import NodeBasics
+import TextFiles
 import Transport
 
 /// The configuration file.
@@ -223,10 +224,9 @@ extension NodeAddress: ExpressibleByArgument {
 /// Returns the first line of a file. Ends the process if it cannot be read or is empty.
 func readPassword(_ path: String) -> String {
     do {
-        let text = try FileText.read(path, bytesMax: 4_096)
-        let password = HoldfastClient.Credentials.firstLine(of: text)
+        let password = try FileText.password(path)
         guard password.isEmpty else { return password }
-        fail(.usage("\(path) has no password: \(text.isEmpty ? "it" : "its first line") is empty"))
+        fail(.usage("\(path) has no password: its first line is empty"))
     } catch {
         fail(.usage("\(path) cannot be read: \(error.reason)"))
     }

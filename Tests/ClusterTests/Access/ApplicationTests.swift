@@ -11,21 +11,24 @@ struct ApplicationTests {
     func quota() async throws {
         try await TestCluster.with(settings: [Company.timing]) { cluster in
             let company = try Company(cluster)
-            try company.tool("apps set shop --max-memory 64KiB")
+            try company.tool("apps set shop --max-memory 128Ki")
             let (shop, blog) = (try company.connect("shop"), try company.connect("blog"))
             let id = try shop.ask("SESSION CREATE alice")[after: "id"]
             let value = String(repeating: "v", count: 1_000)
-            let replies = try (0..<80).map { try shop.ask("SET \($0) \(value)")[0] }
-            #expect(50...62 ~= replies.count { $0 == "OK" })
-            #expect(replies[79].hasPrefix("-OOM this application's share"))
+            let replies = try (0..<160).map { try shop.ask("SET \($0) \(value)")[0] }
+            #expect(100...124 ~= replies.count { $0 == "OK" })
+            #expect(replies[159].hasPrefix("-OOM this application's share"))
             #expect(
                 try shop.ask(["EVAL", "return redis.call('set', 'x', ARGV[1])", "0", value + value]
                 )[0].hasPrefix("-OOM")
             )
             #expect(
-                try company.tool("apps set shop --max-memory 8KiB", exits: 1).contains(
+                try company.tool("apps set shop --max-memory 64KB", exits: 1).contains(
                     "more than the limit"
                 )
+            )
+            #expect(
+                try company.tool("apps set blog --max-memory 128", exits: 64).contains("a unit")
             )
             #expect(try blog.ask("SET 0 \(value)") == ["OK"])
             try await cluster.wait { try company.tool("status").contains("application shop uses") }
@@ -129,6 +132,7 @@ struct ApplicationTests {
             try await cluster.wait {
                 try admin.ask("HOLDFAST APPS SET default MAXMEMORY 65536") == ["OK"]
             }
+            #expect(try admin.ask("HOLDFAST APPS SET default MAXMEMORY 128")[0].contains("too few"))
             let client = try RawClient(port: cluster.port(of: survivor), seconds: 30)
             let write = "SET a " + String(repeating: "v", count: 40_000)
             #expect(try client.ask("SELECT 1") + client.ask(write) == ["OK", "OK"])

@@ -73,7 +73,7 @@ struct BoundCookiesTests {
         let first = try bind(logIn())
         let name = first["session_identifier"]
         #expect(try bind(logIn())["session_identifier"] == name)
-        site.gateway.publicURL = PublicURL(ArraySlice("https://staging.app.example/".utf8))
+        site.gateway.publicURL = PublicURL("https://staging.app.example/")
         #expect(try bind(logIn())["session_identifier"] != name)
         let token = try pair(first).token
         for known in [name, "holdfast"] {

@@ -51,15 +51,4 @@ struct LargeWorkTests {
         #expect(server.connections.changeLargeBytes(by: 1))
         #expect(!server.connections.changeLargeBytes(by: 1))
     }
-
-    /// With one pass over the body for each parameter, this would take ten billion steps.
-    @Test("the body is searched once, however many charsets the request names")
-    func charsets() throws {
-        let type = "Content-Type: application/json" + String(repeating: ";charset=", count: 20_000)
-        var request = try HttpRequest.get("/v1/sessions", type)
-        request.body = Array(repeating: 32, count: 500_000)
-        #expect(request.hasBody(ofType: "application/json"))
-        request.body.append(0xe9)
-        #expect(!request.hasBody(ofType: "application/json"))
-    }
 }

@@ -20,7 +20,7 @@ final class TokenSite {
     var group = InMemoryGroup(now: MachineTime(millisecondsSince1970: 1_700_000_000_000))
 
     init() {
-        gateway.publicURL = PublicURL(ArraySlice("https://app.example/".utf8))
+        gateway.publicURL = PublicURL("https://app.example/")
         (gateway.servesOAuth, gateway.bindsCookies) = (true, true)
     }
 

@@ -12,6 +12,10 @@ package enum ApplicationsRequest: Equatable, Sendable {
     case change(ApplicationChange, isForced: Bool = false)
     /// Ends the sessions, and deletes the keys, of the application with this name.
     case empty(String)
+
+    /// The limits of an application's memory, other than 0 for none. A smaller number holds few
+    /// sessions or none, and was probably meant as megabytes.
+    package static let memoryLimits = 64_000...Quota.bytesMax
 }
 
 extension CommandTable {
@@ -115,6 +119,12 @@ extension RequestReader {
             case "MAXMEMORY":
                 let bytes = Int(clamping: try integer(frame, option.value()))
                 guard 0...Quota.bytesMax ~= bytes else { throw .notInteger }
+                guard bytes == 0 || ApplicationsRequest.memoryLimits ~= bytes else {
+                    throw ErrorReply(
+                        "ERR MAXMEMORY counts bytes, and \(bytes) are too few: give at least "
+                            + "\(ApplicationsRequest.memoryLimits.lowerBound), or 0 for no limit"
+                    )
+                }
                 settings.memoryBytesMax = bytes
             default: throw .syntax
             }

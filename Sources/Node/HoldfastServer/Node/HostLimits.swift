@@ -1,9 +1,9 @@
 // Finds how much memory and how many cores this process can get: the least of the host's, of the
 // limits of its control groups, and of its own limits.
 
-import ClusterConfig
 import Glibc
 import NIOCore
+import TextFiles
 
 struct HostLimits {
     /// The directory that contains /proc and /sys; tests use their own.
@@ -31,10 +31,9 @@ struct HostLimits {
     }
 
     private var allowedProcessors: Int {
-        let name = "Cpus_allowed:".utf8
-        let mask = lines("/proc/self/status").first { $0.starts(with: name) }?.dropFirst(name.count)
-        let digits = (mask ?? []).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-        let count = digits.reduce(0) { $0 + $1.nonzeroBitCount }
+        let name = "Cpus_allowed:"
+        let mask = lines("/proc/self/status").first { $0.hasPrefix(name) }?.dropFirst(name.count)
+        let count = (mask ?? "").compactMap(\.hexDigitValue).reduce(0) { $0 + $1.nonzeroBitCount }
         return count > 0 ? count : .max
     }
 
@@ -55,14 +54,11 @@ struct HostLimits {
     private func groups(of controller: String = "") -> [String] {
         lines("/proc/self/cgroup").flatMap { line -> [String] in
             // The hierarchy, its controllers (none in version 2), and the path.
-            let fields = Self.split(line, at: ":", maxSplits: 2)
-            guard fields.count == 3,
-                Self.split(fields[1], at: ",").contains(where: { $0.elementsEqual(controller.utf8) }
-                )
-            else { return [] }
-            let names = Self.split(fields[2], at: "/").filter { !$0.isEmpty }.map(Self.text)
+            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+            guard fields.count == 3, ",\(fields[1]),".contains(",\(controller),") else { return [] }
+            let names = fields[2].split(separator: "/").map(String.init)
             // A hierarchy of several controllers is mounted by all their names, or linked by each.
-            return Set([controller, Self.text(fields[1])]).flatMap { mount in
+            return Set([controller, String(fields[1])]).flatMap { mount in
                 // Ancestors limit a group too, and a container sees its own group as the root.
                 (0...names.count).map {
                     (["/sys/fs/cgroup", mount] + names.prefix($0)).joined(separator: "/")
@@ -72,25 +68,8 @@ struct HostLimits {
     }
 
     private func numbers(_ path: String) -> [Int] {
-        Self.split(lines(path).first ?? [], at: " ").compactMap { Int(Self.text($0)) }
+        (lines(path).first ?? "").split(separator: " ").compactMap { Int($0) }
     }
 
-    private static func split(
-        _ bytes: ArraySlice<UInt8>,
-        at separator: Unicode.Scalar,
-        maxSplits: Int = .max
-    ) -> [ArraySlice<UInt8>] {
-        let byte = UInt8(ascii: separator)
-        return bytes.split(separator: byte, maxSplits: maxSplits, omittingEmptySubsequences: false)
-    }
-
-    private static func text(_ bytes: ArraySlice<UInt8>) -> String {
-        String(decoding: bytes, as: UTF8.self)
-    }
-
-    /// Returns no lines if the file cannot be read.
-    private func lines(_ path: String) -> [ArraySlice<UInt8>] {
-        let text = (try? FileText.read(root + path, bytesMax: 64 * 1024)) ?? ""
-        return Array(text.utf8).split(separator: UInt8(ascii: "\n"))
-    }
+    private func lines(_ path: String) -> [Substring] { FileText.systemLines(root + path) }
 }

@@ -51,7 +51,7 @@ struct RefreshGrant: TokenRequest {
         else { throw Self.invalidProof("the proof needs typ dpop+jwt, jwk, jti, iat and htm POST") }
         let expected = url.appending(TokenRoute.token.rawValue)
         let target = proof.claims.text("htu")?.prefix { !"?#".utf8.contains($0) }
-        guard target.flatMap(PublicURL.init) == expected else {
+        guard target.flatMap({ PublicURL(String(decoding: $0, as: UTF8.self)) }) == expected else {
             throw Self.invalidProof("the proof's htu must be \(expected)")
         }
         let challenge = SystemSecrets().challenge(of: token)

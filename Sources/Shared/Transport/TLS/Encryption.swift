@@ -149,11 +149,8 @@ package final class Encryption: Sendable {
         if let file {
             transport = Transport()
             transport?.clients = .tls
-            do throws(Failure) {
-                let outbound = try TLSContexts.makeOutbound(trusting: file)
-                contexts = .success(TLSContexts(outbound: outbound))
-            } catch {
-                contexts = .failure(error)
+            contexts = Result { () throws(Failure) in
+                TLSContexts(outbound: try TLSContexts.makeOutbound(trusting: file))
             }
         }
         self.init(

@@ -1,9 +1,9 @@
 // Checks whether the memory of this process, which contains every session unencrypted, can be
 // swapped to a disk. That would defeat encryption at rest.
 
-import ClusterConfig
 import Glibc
 import LogStore
+import TextFiles
 
 struct SwapSpace {
     /// The directory that contains /proc and /sys; tests use their own.
@@ -63,9 +63,11 @@ struct SwapSpace {
     private func isSafe(_ device: String) -> Bool {
         // Only zram has this file. It may have a disk behind it, for rarely used pages.
         if access("\(device)/mm_stat", F_OK) == 0 {
-            return ["none", nil].contains(lines(at: "\(device)/backing_dev").first)
+            return ["none", nil].contains(FileText.systemLines("\(device)/backing_dev").first)
         }
-        if lines(at: "\(device)/dm/uuid").first?.hasPrefix("CRYPT-") == true { return true }
+        if FileText.systemLines("\(device)/dm/uuid").first?.hasPrefix("CRYPT-") == true {
+            return true
+        }
         var backingDevices = glob_t()
         defer { globfree(&backingDevices) }
         guard glob("\(device)/slaves/*", 0, nil, &backingDevices) == 0 else { return false }
@@ -74,14 +76,5 @@ struct SwapSpace {
         }
     }
 
-    private func lines(_ path: String) -> [Substring] { lines(at: root + path) }
-
-    /// Returns no lines if the file cannot be read.
-    private func lines(at path: String) -> [Substring] {
-        do throws(FileText.ReadError) {
-            return try FileText.read(path, bytesMax: 64 * 1024).split(separator: "\n")
-        } catch {
-            return []
-        }
-    }
+    private func lines(_ path: String) -> [Substring] { FileText.systemLines(root + path) }
 }

@@ -2,6 +2,7 @@
 
 import Glibc
 package import LogStore
+import TextFiles
 
 /// Verifies the chain through all files of a trail.
 package struct AuditCheck {

@@ -4,6 +4,7 @@
 import Glibc
 import LogStore
 import NodeBasics
+import TextFiles
 
 /// The end of a trail, from which a new file continues it.
 struct AuditPosition: Equatable {
@@ -102,26 +103,4 @@ final class AuditCopy {
     private static func isRecent(_ status: FileStatus) -> Bool {
         time(nil) - status.changeSeconds <= ageSecondsMax
     }
-}
-
-/// Splits a path into its directory, which ends with a slash, and its last name.
-func splitPath(_ path: String) -> (directory: String, name: String) {
-    let name = path.utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed()
-    let directory = String(decoding: path.utf8.dropLast(name.count), as: UTF8.self)
-    return (directory.isEmpty ? "./" : directory, String(decoding: name, as: UTF8.self))
-}
-
-/// Returns the names in a directory; none if it cannot be read.
-func fileNames(in directory: String) -> [String] {
-    guard let stream = opendir(directory) else { return [] }
-    defer { closedir(stream) }
-    var names: [String] = []
-    while let entry = readdir(stream) {
-        names.append(
-            withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-        )
-    }
-    return names
 }

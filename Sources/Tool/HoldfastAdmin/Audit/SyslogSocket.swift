@@ -4,6 +4,7 @@
 // resolving a host name, it must never wait longer than its timeout.
 
 import ClusterConfig
+import FoundationEssentials
 import Glibc
 package import HoldfastLookup
 import NIOCore
@@ -30,30 +31,15 @@ package enum SyslogAddress: Equatable, Sendable {
             self = .unix(path)
             return
         }
-        if rest.hasPrefix("//") { rest = rest.dropFirst(2) }
-        // An IPv6 address contains colons, and is in brackets if a port follows.
-        var host = String(rest)
-        var port: Substring?
-        if rest.hasPrefix("["), let end = rest.firstIndex(of: "]") {
-            host = String(rest[..<end].dropFirst())
-            let after = rest[rest.index(after: end)...]
-            guard after.isEmpty || after.hasPrefix(":") else { return nil }
-            port = after.isEmpty ? nil : after.dropFirst()
-        } else if rest.count(where: { $0 == ":" }) == 1, let end = rest.firstIndex(of: ":") {
-            host = String(rest[..<end])
-            port = rest[rest.index(after: end)...]
-        }
-        guard !host.isEmpty, !host.utf8.contains(where: { $0 <= 0x20 || $0 == 0x7f }) else {
-            return nil
-        }
+        rest = rest.trimmingPrefix("//")
+        // An IPv6 address needs brackets only if a port follows.
+        if HostName.bytes(of: String(rest))?.count == 16 { rest = "[\(rest)]" }
         // The registered ports: `syslog` for UDP, `syslog-conn` for TCP.
-        let defaultPort: UInt16 = kind == "udp" ? 514 : 601
-        guard let number = port.map({ UInt16($0) }) ?? defaultPort, number > 0 else { return nil }
-        switch kind {
-        case "udp": self = .udp(host: host, port: number)
-        case "tcp": self = .tcp(host: host, port: number)
-        default: return nil
-        }
+        guard let usual = ["udp": 514, "tcp": 601][kind], !rest.hasSuffix(":"),
+            let url = URLComponents(string: "//\(rest)"), url.user == nil, url.path.isEmpty,
+            let (host, port) = url.endpoint(defaultPort: usual)
+        else { return nil }
+        self = (kind == "udp" ? Self.udp : Self.tcp)(host, UInt16(port))
     }
 }
 

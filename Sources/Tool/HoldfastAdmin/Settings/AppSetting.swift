@@ -1,8 +1,9 @@
 // An application as a setting, and as the cluster lists it.
 
 package import Bytes
-import ClusterConfig
+package import ClusterConfig
 import ClusterStatus
+import Commands
 package import HoldfastWire
 
 package struct AppSetting: Setting {
@@ -12,6 +13,11 @@ package struct AppSetting: Setting {
 
     package init(name: String, databases: [Int64] = [], memoryBytesMax: Int = 0) {
         (self.name, self.databases, self.memoryBytesMax) = (name, databases, memoryBytesMax)
+    }
+
+    /// Reads `max-memory`.
+    package static func memoryLimit(_ text: String) throws(InvalidValue) -> Int {
+        try ByteSize(text, in: ApplicationsRequest.memoryLimits, allowsZero: true).bytes
     }
 
     package var title: String { "application '\(name)'" }

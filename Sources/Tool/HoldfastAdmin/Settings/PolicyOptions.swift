@@ -7,7 +7,7 @@ package struct PolicyOptions: ParsableArguments {
     @Option(help: "\(Policy.Preset.allCases.map(\.rawValue).joined(separator: ", ")), mobile.")
     var preset: PresetArgument?
 
-    @Option(help: "Maximum idle timeout; 0 for no limit.")
+    @Option(help: "Maximum idle timeout; 0 for no limit.", transform: Seconds.init)
     var idle: Seconds?
 
     @Option(
@@ -15,11 +15,12 @@ package struct PolicyOptions: ParsableArguments {
             Only a use after about so long a pause waits for the disks, and a session can outlive \
             --idle by as long. Acts as at most a quarter of --idle, and at least the shorter of a \
             sixteenth and a minute.
-            """
+            """,
+        transform: Seconds.init
     )
     var touch: Seconds?
 
-    @Option(help: "Maximum absolute timeout, counted from the login.")
+    @Option(help: "Maximum absolute timeout, counted from the login.", transform: Seconds.init)
     var ttl: Seconds?
 
     @Option(help: "Maximum live sessions per subject; a further login ends the oldest.")
@@ -31,13 +32,19 @@ package struct PolicyOptions: ParsableArguments {
     @Flag(help: "The maximum counts and ends only this policy's sessions, not all of the subject.")
     var countOwn = false
 
-    @Option(help: "Age at which a session's id should be rotated.")
+    @Option(help: "Age at which a session's id should be rotated.", transform: Seconds.init)
     var rotate: Seconds?
 
-    @Option(help: "Lifetime of an id that comes with a refresh token. Logins then need one.")
+    @Option(
+        help: "Lifetime of an id that comes with a refresh token. Logins then need one.",
+        transform: Seconds.init
+    )
     var refresh: Seconds?
 
-    @Option(help: "Maximum time for which a rotated id remains valid; above 600 acts as 600.")
+    @Option(
+        help: "Maximum time for which a rotated id remains valid; above 600 acts as 600.",
+        transform: Seconds.init
+    )
     var grace: Seconds?
 
     @Option(
@@ -46,7 +53,10 @@ package struct PolicyOptions: ParsableArguments {
     )
     var reuse: Policy.ReuseRule?
 
-    @Option(help: "Minimum time to remember a revoked session or a rotated id.")
+    @Option(
+        help: "Minimum time to remember a revoked session or a rotated id.",
+        transform: Seconds.init
+    )
     var remember: Seconds?
 
     @Option(help: "Network address: off, exact, or the bits that must match, such as 24/56.")
@@ -55,7 +65,10 @@ package struct PolicyOptions: ParsableArguments {
     @Option(help: "User agent: off, family (ignores numbers), exact.")
     var agent: Policy.AgentRule?
 
-    @Option(help: "Interval at which the device must prove that it has its key.")
+    @Option(
+        help: "Interval at which the device must prove that it has its key.",
+        transform: Seconds.init
+    )
     var proof: Seconds?
 
     @Option(help: "Action if one of these does not match: refuse, step-up, warn.")

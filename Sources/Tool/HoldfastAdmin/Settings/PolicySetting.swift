@@ -10,7 +10,7 @@ package struct PolicySetting: Setting {
     var revision: Int64 = 0
     /// The preset that the options have changed.
     var preset: Policy?
-    /// See `Seconds.isAmbiguous`.
+    /// See `TimeSpan.isAmbiguous`.
     var ambiguousKeys: Set<String> = []
 
     package var title: String { "policy '\(policy.name)'" }

@@ -11,7 +11,7 @@ package struct RuleSetting: Setting {
     var exceptSuffix: String
     var marks: UInt64 = 0
     private var preset: SessionKeyPreset?
-    /// See `Seconds.isAmbiguous`.
+    /// See `TimeSpan.isAmbiguous`.
     private var isAmbiguous = false
 
     /// The other options replace those of the preset.

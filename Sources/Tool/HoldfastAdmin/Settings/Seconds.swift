@@ -1,22 +1,30 @@
 // Times as operators write and read them.
 
-import ArgumentParser
+package import ClusterConfig
 
-/// A number of seconds, or a number with `s`, `m`, `h` or `d`.
+/// A `TimeSpan` in whole seconds.
 package struct Seconds: Sendable {
     let count: Int
-    /// Whether the unit is an upper-case `M`. That counts as minutes, but often means months.
     let isAmbiguous: Bool
 
     var duration: Duration { .seconds(count) }
-}
 
-extension Seconds: ExpressibleByArgument {
-    package init?(argument: String) {
-        let units: [Character: Int] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
-        let unit = argument.lowercased().last.flatMap { units[$0] }
-        guard let number = UInt32(argument.dropLast(unit == nil ? 0 : 1)) else { return nil }
-        (count, isAmbiguous) = (Int(number) * (unit ?? 1), argument.last == "M")
+    package init(_ text: String) throws(InvalidValue) {
+        guard let span = TimeSpan(text), span.milliseconds.isMultiple(of: 1_000),
+            let count = UInt32(exactly: span.milliseconds / 1_000)
+        else {
+            throw InvalidValue("must be whole seconds, written such as 90, 15m, 1h30m, 1.5d or 2w")
+        }
+        (self.count, isAmbiguous) = (Int(count), span.isAmbiguous)
+    }
+
+    /// Reads an option of a command that cannot warn of `6M` as `Setting.review` does.
+    package static func count<Count: BinaryInteger>(_ text: String) throws -> Count {
+        let seconds = try Seconds(text)
+        guard !seconds.isAmbiguous else {
+            throw InvalidValue("must have 'm' for minutes, or 'd' for the days of months")
+        }
+        return Count(seconds.count)
     }
 }
 

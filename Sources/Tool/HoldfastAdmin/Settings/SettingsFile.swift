@@ -6,6 +6,7 @@ import Commands
 import HoldfastClient
 import Keyspace
 import StateMachine
+import TextFiles
 
 package struct SettingsFile: Sendable {
     let path: String
@@ -62,7 +63,7 @@ package struct SettingsFile: Sendable {
                 arguments.append("--\(key)")
             } else {
                 guard let text = try values.text(key) else { continue }
-                let isTime = Seconds(argument: text) != nil
+                let isTime = TimeSpan(text) != nil
                 arguments.append("--\(key)=\(isTime ? text : text.lowercased())")
             }
             do {
@@ -87,7 +88,7 @@ package struct SettingsFile: Sendable {
         guard app.databases.count == texts.count else {
             throw values.error("databases", "must be numbers from 1 to 15")
         }
-        app.memoryBytesMax = try values.size("max-memory", in: 0...(1 << 50)) ?? 0
+        app.memoryBytesMax = try values.value("max-memory", AppSetting.memoryLimit) ?? 0
         try values.finish()
         return app
     }
@@ -102,20 +103,14 @@ package struct SettingsFile: Sendable {
             app: values.text("app"),
             isEnabled: values.flag("enabled") ?? true
         )
-        let name = try values.text("password-file")
+        let file = try values.path("password-file")
         try values.finish()
         guard user.app == "default" || UserRole(name: user.role)?.spansCluster != true else {
             throw values.error("app", "needs the role 'app' or 'check'")
         }
-        guard let name else { return user }
-        let slash = UInt8(ascii: "/")
-        let directory = path.utf8.reversed().drop { $0 != slash }.reversed()
-        let file =
-            name.utf8.first == slash ? name : String(decoding: directory, as: UTF8.self) + name
+        guard let file else { return user }
         do {
-            user.password = HoldfastClient.Credentials.firstLine(
-                of: try FileText.read(file, bytesMax: 4_096)
-            )
+            user.password = try FileText.password(file)
         } catch {
             throw values.error(
                 "password-file",
@@ -133,12 +128,11 @@ package struct SettingsFile: Sendable {
 
     private func rule(_ values: consuming YAMLMapping) throws(ConfigurationError) -> RuleSetting {
         try values.requireValues()
-        let presets = SessionKeyPreset.allValueStrings.joined(separator: ", ")
-        let preset: SessionKeyPreset? = try values.argument("preset", "one of \(presets)")
-        let remember: Seconds? = try values.argument("remember", "seconds, or such as 2h")
+        let preset = try values.choice("preset", of: SessionKeyPreset.allValueStrings)
+        let remember = try values.value("remember", Seconds.init)
         let rule = try RuleSetting(
             prefix: values.text("prefix"),
-            preset: preset,
+            preset: preset.flatMap(SessionKeyPreset.init(argument:)),
             database: values.number("database", in: 0...15) ?? 0,
             remember: remember,
             exceptSuffix: values.text("except-suffix")
@@ -146,16 +140,5 @@ package struct SettingsFile: Sendable {
         try values.finish()
         guard !rule.prefix.isEmpty else { throw values.error("prefix", "or 'preset' is needed") }
         return rule
-    }
-}
-
-extension YAMLMapping {
-    fileprivate mutating func argument<Value: ExpressibleByArgument>(
-        _ key: String,
-        _ expected: String
-    ) throws(ConfigurationError) -> Value? {
-        guard let text = try text(key) else { return nil }
-        guard let value = Value(argument: text) else { throw error(key, "must be \(expected)") }
-        return value
     }
 }

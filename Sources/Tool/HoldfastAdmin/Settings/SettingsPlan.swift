@@ -36,7 +36,6 @@ package struct SettingsPlan {
 
     private let file: SettingsFile
     private let stored: StoredSettings
-    private let level: Int
     private let reader = RequestReader(
         secrets: SystemSecrets(),
         bounds: RequestBounds(valueBytesMax: 1_024)
@@ -52,13 +51,15 @@ package struct SettingsPlan {
     init(
         _ file: SettingsFile,
         _ stored: StoredSettings,
-        level: Int,
         passwords: [String: Password] = [:],
         caller: String? = nil
     ) throws(ConfigurationError) {
-        (self.file, self.stored, self.level) = (file, stored, level)
+        (self.file, self.stored) = (file, stored)
         let (old, any) = (stored.settings, Self.anyVerifier)
-        var present = old.apps.dropFirst().map { $0.subcommand(replacing: nil) }
+        // Without their limits: a stored one may be too small to be set again.
+        var present = old.apps.dropFirst().map {
+            AppSetting(name: $0.name, databases: $0.databases).subcommand(replacing: nil)
+        }
         present += old.users.map { $0.subcommand(verifier: any) } + old.rules.map(\.subcommand)
         for subcommand in present { _ = refusal(of: subcommand) }
 

@@ -31,17 +31,10 @@ package struct SettingsRun {
         -> SettingsPlan
     {
         let stored = try await StoredSettings(of: cluster)
-        let level = before.nodes.filter { $0.problem == nil }.map(\.levels.active).max() ?? .max
         // Refuses a wrong file before the slow comparison.
-        _ = try SettingsPlan(file, stored, level: level, caller: caller)
+        _ = try SettingsPlan(file, stored, caller: caller)
         let passwords = try await comparePasswords(with: stored.settings.users, report)
-        var plan = try SettingsPlan(
-            file,
-            stored,
-            level: level,
-            passwords: passwords,
-            caller: caller
-        )
+        var plan = try SettingsPlan(file, stored, passwords: passwords, caller: caller)
         for policy in file.settings.policies {
             let losses = await policy.losses(
                 replacing: stored.settings.policies[policy],

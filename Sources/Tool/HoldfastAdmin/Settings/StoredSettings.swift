@@ -53,8 +53,7 @@ extension StoredSettings {
         )
         guard let usage = AppListing(try await cluster.administer(["APPS", "LIST"])),
             case .array(let policies) = try await cluster.administer(["POLICY", "LIST"]),
-            case .array(let rules) = try await cluster.administer(
-                ["SESSION-KEYS", "LIST"])
+            case .array(let rules) = try await cluster.administer(["SESSION-KEYS", "LIST"])
         else { throw unexpected }
         self.init(usage: usage)
         settings.apps = usage.apps.map(AppSetting.init)

@@ -9,6 +9,7 @@ import FoundationEssentials
 import Glibc
 import NodeBasics
 package import Sealing
+import TextFiles
 
 package final class DevNodes {
     /// How long the nodes may take to stop before they are killed.
@@ -26,10 +27,8 @@ package final class DevNodes {
     /// The `holdfastd` next to this program, which is of the same release; else the one in PATH.
     private static var program: String {
         let own = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
-        guard let own, let slash = own.utf8.lastIndex(of: UInt8(ascii: "/")) else {
-            return "holdfastd"
-        }
-        let sibling = String(decoding: own.utf8[...slash], as: UTF8.self) + "holdfastd"
+        guard let own else { return "holdfastd" }
+        let sibling = splitPath(own).directory + "holdfastd"
         return access(sibling, X_OK) == 0 ? sibling : "holdfastd"
     }
 

@@ -65,6 +65,7 @@ package struct NewCluster {
                 .usage("other machines cannot reach a loopback address: name this machine instead")
             )
         }
+        let isPlain = (try? ByteSize(memory, in: 0 ... .max)) != nil
         var settings = """
             # Connections are encrypted, with certificates that the nodes derive from the keys.
             transport:
@@ -73,7 +74,7 @@ package struct NewCluster {
 
             # At this size a node refuses logins. Each machine needs twice as much memory.
             limits:
-              max-memory: \(ByteSize(memory) == nil ? Self.scalar(memory) : memory)
+              max-memory: \(isPlain ? memory : Self.scalar(memory))
             """
         if groups != nil || replicas != nil {
             settings += "\n\n# Shard groups. Only a restore changes their number.\n"

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Bytes
+import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
 import NodeBasics
@@ -36,7 +37,7 @@ struct Bench: AsyncParsableCommand {
     @Option(help: "Number of connections.")
     var clients = 50
 
-    @Option(help: "Duration in seconds.")
+    @Option(help: "Duration: seconds, or such as 5m (default: 10).", transform: Seconds.count)
     var seconds = 10
 
     @Option(help: "Percentage of writes in the key workload (default: 50).")
@@ -48,7 +49,10 @@ struct Bench: AsyncParsableCommand {
     @Option(help: "Requests that a client sends without waiting for replies.")
     var pipeline = 1
 
-    @Option(help: "Size of a value, or of a session's field, in bytes.")
+    @Option(
+        help: "Size of a value, or of a session's field: bytes, or such as 4KiB (default: 256).",
+        transform: { try ByteSize($0, in: 1...1 << 20).bytes }
+    )
     var size = 256
 
     @Option(help: "Number of keys, or of initial sessions.")

@@ -37,7 +37,8 @@ struct CanStop: AsyncParsableCommand {
         help: """
             Repeat the check for up to so many seconds, and then exit with 75. Exits with 1 if the \
             node, or a majority, has been out for 15 seconds: waiting then protects nothing.
-            """
+            """,
+        transform: Seconds.count
     )
     var wait: UInt32 = 0
 

@@ -9,6 +9,7 @@ import HoldfastClient
 import HoldfastProxy
 import NodeBasics
 import Sealing
+import TextFiles
 import Transport
 import UnixSignals
 
@@ -152,16 +153,16 @@ private struct ProxyFiles: Sendable {
         (passwordFile, login) = (options.login.passwordFile, options.login.credentials)
     }
 
-    var contents: [String?] {
+    var contents: [[UInt8]?] {
         [authority, passwordFile].map {
-            $0.flatMap { try? FileText.read($0, bytesMax: Self.bytesMax) }
+            $0.flatMap { try? FileText.bytes($0, bytesMax: Self.bytesMax) }
         }
     }
 
     func read() throws(ProbeError) -> ProxyAccess {
         var login = login
         if let passwordFile {
-            let password = HoldfastClient.Credentials.firstLine(of: contents[1] ?? "")
+            let password = (try? FileText.password(passwordFile)) ?? ""
             guard !password.isEmpty else { throw ProbeError("\(passwordFile) has no password") }
             login?.password = password
         }

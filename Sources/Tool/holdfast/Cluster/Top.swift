@@ -23,7 +23,7 @@ struct Top: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    @Option(help: "Seconds between updates.")
+    @Option(help: "Seconds between updates (default: 2).", transform: Seconds.count)
     var interval = 2
 
     func validate() throws {

@@ -74,7 +74,7 @@ struct ExportCommand: AsyncParsableCommand {
         guard let url = RedisURL(target) else {
             throw ValidationError(
                 "the target must be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or the same "
-                    + "with rediss://"
+                    + "with rediss://. In a password, write / as %2F, ? as %3F and # as %23"
             )
         }
         guard surplus.isEmpty else {

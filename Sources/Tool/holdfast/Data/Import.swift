@@ -100,7 +100,7 @@ struct ImportCommand: AsyncParsableCommand {
         guard url != nil || source == nil && finish else {
             throw ValidationError(
                 "the source must be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or the same "
-                    + "with rediss://"
+                    + "with rediss://. In a password, write / as %2F, ? as %3F and # as %23"
             )
         }
         guard [compare, finish, again].count(where: \.self) <= 1 else {

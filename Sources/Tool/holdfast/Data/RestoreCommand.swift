@@ -6,6 +6,7 @@ import ClusterConfig
 import HoldfastAdmin
 import NodeBasics
 import Sealing
+import TextFiles
 
 struct RestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

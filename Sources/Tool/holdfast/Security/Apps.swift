@@ -38,13 +38,11 @@ struct AppSettings: ParsableArguments {
     @Option(help: "A user that moves to it in the same step as the databases. Can be repeated.")
     var moveUser: [String] = []
 
-    @Option(help: "The most memory that it may use on a node, such as 512MiB; 0 for no limit.")
-    var maxMemory: String?
-
-    func validate() throws {
-        guard let maxMemory, ByteSize(maxMemory)?.bytes ?? -1 < 0 else { return }
-        throw ValidationError("--max-memory is a size such as 65536, 64KiB, 512MiB or 4GiB")
-    }
+    @Option(
+        help: "The most memory that it may use on a node, such as 512MiB; 0 for no limit.",
+        transform: AppSetting.memoryLimit
+    )
+    var maxMemory: Int?
 
     /// Makes the change, and shows the application.
     fileprivate func send(_ verb: String, _ options: UserOptions, isForced: Bool = false)
@@ -53,9 +51,7 @@ struct AppSettings: ParsableArguments {
         var arguments = ["APPS", verb, name]
         if !databases.isEmpty { arguments += ["DATABASES", databases.joined(separator: ",")] }
         arguments += moveUser.flatMap { ["USER", $0] }
-        if let size = maxMemory.flatMap(ByteSize.init) {
-            arguments += ["MAXMEMORY", "\(size.bytes)"]
-        }
+        if let maxMemory { arguments += ["MAXMEMORY", "\(maxMemory)"] }
         let changed = try await options.change(name, arguments, isForced: isForced).apps.filter {
             $0.name == name
         }

@@ -3,6 +3,8 @@
 
 import ArgumentParser
 import Bytes
+import ClusterConfig
+import FoundationEssentials
 import Glibc
 import HoldfastAdmin
 import HoldfastClient
@@ -61,16 +63,19 @@ struct AuditFollow: AsyncParsableCommand {
     )
     var syslog: String?
 
-    @Option(help: "Start a new file after this many MiB. The old one is renamed to FILE.TIME.")
-    var rotate = 64
+    @Option(
+        help: """
+            Start a new file at this size (default: 64MiB); a number alone counts MiB. The old one \
+            is renamed to FILE.TIME.
+            """,
+        transform: { try ByteSize(Int($0) == nil ? $0 : $0 + "MiB", in: 1_000_000...1 << 40).bytes }
+    )
+    var rotate = 64 << 20
 
     @Flag(help: "Write the events so far, and exit.")
     var once = false
 
     func validate() throws {
-        guard (1...1_000_000).contains(rotate) else {
-            throw ValidationError("--rotate must be 1 to 1000000")
-        }
         guard syslog.map({ SyslogAddress($0) != nil }) ?? true else {
             throw ValidationError(
                 "--syslog must be the absolute path of a socket, udp:HOST[:PORT] or tcp:HOST[:PORT]"
@@ -87,16 +92,11 @@ struct AuditFollow: AsyncParsableCommand {
         let start = EventCursor.start.rawValue
         do {
             guard let syslog = syslog.flatMap({ SyslogAddress($0) }) else {
-                let bytesMax = rotate * 1024 * 1024
-                let trail = try AuditTrail(
-                    file,
-                    bytesMax: bytesMax,
-                    from: start,
-                    notice: reportError
-                )
+                let trail = try AuditTrail(file, bytesMax: rotate, from: start, notice: reportError)
                 return try await follow(trail) {}
             }
-            let trail = try SyslogTrail(file, SyslogMessage(from: hostName()), from: start)
+            let format = SyslogMessage(from: ProcessInfo.processInfo.hostName)
+            let trail = try SyslogTrail(file, format, from: start)
             let socket = SyslogSocket(syslog)
             try await follow(trail) { try await send(trail, by: socket) }
         } catch let error as AuditTrail.Failure {
@@ -240,21 +240,9 @@ struct AuditVerify: ParsableCommand {
 
 /// Formats a time as RFC 3339, in UTC.
 private func timestamp(_ milliseconds: Int64) -> String {
-    let second = CreationTime(unixSeconds: milliseconds / 1_000) ?? .now
-    // Adding 1,000 and dropping the first digit pads the fraction to three digits.
-    let fraction = "\(1_000 + milliseconds % 1_000)".dropFirst()
-    return "\(second)".dropLast() + "." + fraction + "Z"
-}
-
-/// Returns the name of this host.
-private func hostName() -> String {
-    var name = [CChar](repeating: 0, count: 256)
-    // A truncated name is not NUL-terminated.
-    guard gethostname(&name, name.count - 1) == 0 else { return "" }
-    return String(
-        decoding: name.prefix { $0 != 0 }.map(UInt8.init(truncatingIfNeeded:)),
-        as: UTF8.self
-    )
+    // The style truncates, and a `Double` can be just below its millisecond.
+    Date(timeIntervalSince1970: (Double(milliseconds) + 0.25) / 1_000)
+        .formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
 }
 
 extension AuditEvent {

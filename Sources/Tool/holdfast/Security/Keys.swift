@@ -108,11 +108,7 @@ struct KeysRemove: ParsableCommand {
         try keys.change { () throws(KeyRingError) in
             let (rest, key) = (try ring.removing(id), try ring.only(id))
             // First, so that a crash leaves the key in both files instead of in neither.
-            do throws(KeySourceError) {
-                try removed.keep(key)
-            } catch {
-                keys.terminate(for: error)
-            }
+            orExit { try removed.keep(key) }
             return rest
         }
         printOutput("removed the key \(id) from \(keys.file)")
@@ -190,13 +186,7 @@ struct KeysFile: ParsableArguments {
 
     /// Locks the file. Otherwise a concurrent change could overwrite a new key, making all data
     /// encrypted with that key unreadable.
-    fileprivate func lock() {
-        do {
-            try KeyFile.lock(file)
-        } catch {
-            terminate(for: error)
-        }
-    }
+    fileprivate func lock() { orExit { try KeyFile.lock(file) } }
 
     fileprivate func printNextStep() {
         printOutput([
@@ -205,31 +195,15 @@ struct KeysFile: ParsableArguments {
         ])
     }
 
-    func read() -> KeyRing {
-        do {
-            return try KeyFile.read(file)
-        } catch {
-            terminate(for: error)
-        }
-    }
+    func read() -> KeyRing { orExit { try KeyFile.read(file) } }
 
     fileprivate func readIfExists(_ path: String) -> KeyRing? {
-        do {
-            return try KeyFile.read(path)
-        } catch .missingFile {
-            return nil
-        } catch {
-            terminate(for: error)
+        orExit {
+            do { return try KeyFile.read(path) } catch KeySourceError.missingFile { return nil }
         }
     }
 
-    fileprivate func write(_ ring: KeyRing) {
-        do {
-            try KeyFile.write(ring, to: file)
-        } catch {
-            terminate(for: error)
-        }
-    }
+    fileprivate func write(_ ring: KeyRing) { orExit { try KeyFile.write(ring, to: file) } }
 
     /// Writes the changed keys, or reports why the change is refused.
     @discardableResult
@@ -243,21 +217,24 @@ struct KeysFile: ParsableArguments {
         write(ring)
         return ring
     }
+}
 
-    fileprivate func terminate(for error: KeySourceError) -> Never {
-        if case .io = error { fail(.disk("\(error)")) }
+/// Ends the process if an access to a keys file fails.
+private func orExit<Value>(_ access: () throws -> Value) -> Value {
+    do {
+        return try access()
+    } catch {
+        if case KeySourceError.io = error { fail(.disk("\(error)")) }
         fail(.configuration("\(error)"))
     }
 }
 
 extension KeyRing {
     fileprivate var lines: [String] {
-        let header = "key".padded(20) + "made".padded(24) + "state"
-        let lines = ids.map { key in
-            "\(key.id)".padded(20) + "\(key.created)".padded(24)
-                + (key.id == active ? "active" : "not active")
+        let rows = ids.map {
+            ["\($0.id)", "\($0.created)", $0.id == active ? "active" : "not active"]
         }
-        return [header] + lines
+        return columns([["key", "made", "state"]] + rows)
     }
 
     fileprivate var json: JSON {

@@ -28,7 +28,7 @@ struct KeysStatus: AsyncParsableCommand {
     @Option(help: "Wait until this is the next step.")
     var until: Goal?
 
-    @Option(help: "How many seconds --until waits at most.")
+    @Option(help: "How long --until waits at most (default: 10m).", transform: Seconds.count)
     var timeout: UInt32 = 600
 
     @Flag(help: "Print one JSON object instead of text.")

@@ -12,6 +12,7 @@ import HoldfastClient
 import LogStore
 import NodeBasics
 import Sealing
+import TextFiles
 
 struct SessionEventsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -67,7 +67,10 @@ struct SessionKeysAdd: AsyncParsableCommand {
     @OptionGroup var options: ClusterWideOptions
     @OptionGroup var rule: RuleOptions
 
-    @Option(help: "How long a deleted key stays deleted: seconds, or such as 2h (default: 5m).")
+    @Option(
+        help: "How long a deleted key stays deleted: seconds, or such as 2h (default: 5m).",
+        transform: Seconds.init
+    )
     var remember: Seconds?
 
     @Option(help: "Keys that end in this are no sessions, such as the locks of PHP: _LOCK.")

@@ -46,10 +46,10 @@ struct SessionCreate: AsyncParsableCommand {
     @Argument(help: "The session's subject, such as a user id.")
     var subject: String
 
-    @Option(help: "Idle timeout in seconds; 0 for none.")
+    @Option(help: "Idle timeout, such as 30m; 0 for none.", transform: Seconds.count)
     var idle: Int?
 
-    @Option(help: "Absolute timeout in seconds.")
+    @Option(help: "Absolute timeout, such as 12h.", transform: Seconds.count)
     var ttl: Int?
 
     @Option(help: "The session's policy.")
@@ -114,7 +114,7 @@ struct SessionRotate: AsyncParsableCommand {
     @Argument(help: "The session's id, or -.")
     var id: TokenArgument
 
-    @Option(help: "Seconds for which the old id remains valid.")
+    @Option(help: "How long the old id remains valid.", transform: Seconds.count)
     var grace: Int?
 
     @OptionGroup var login: AssuranceOptions
@@ -292,10 +292,10 @@ struct SessionRenew: AsyncParsableCommand {
     @Argument(help: "The session's id, or -.")
     var id: TokenArgument
 
-    @Option(help: "New idle timeout in seconds; 0 for none.")
+    @Option(help: "New idle timeout; 0 for none.", transform: Seconds.count)
     var idle: Int?
 
-    @Option(help: "New absolute timeout in seconds, counted from now.")
+    @Option(help: "New absolute timeout, counted from now.", transform: Seconds.count)
     var ttl: Int?
 
     func run() async throws {

@@ -16,7 +16,9 @@ labels: {{ include "holdfast.labels" (list $root "holdfast") }}
 {{- end }}
 
 {{- define "holdfast.mebibytes" -}}
-{{ mul (regexFind "[0-9]+" .Values.memory | atoi) (ternary 1024 1 (hasSuffix "Gi" .Values.memory)) }}
+{{- $unit := regexFind "[MG]i?$" .Values.memory }}
+{{- $scale := get (dict "M" 1000000 "G" 1000000000 "Mi" 1048576 "Gi" 1073741824) $unit }}
+{{- div (mulf (trimSuffix $unit .Values.memory) $scale | int64) 1048576 }}
 {{- end }}
 
 {{/* The configuration without the nodes, whose ids change without a restart. */}}
