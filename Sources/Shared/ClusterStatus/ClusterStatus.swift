@@ -51,12 +51,10 @@ package struct ClusterStatus: Sendable {
         localReport: NodeReport? = nil,
         timeout: Duration = .seconds(1)
     ) async -> ClusterStatus {
-        let nodes = await withTaskGroup { group in
-            for node in cluster.nodes where node.number != localReport?.id {
-                group.addTask { await report(of: node, using: cluster.encryption, timeout) }
-            }
-            return await group.reduce(into: localReport.map { [$0] } ?? []) { $0.append($1) }
+        let others = await cluster.nodes.filter { $0.number != localReport?.id }.askEach {
+            await report(of: $0, using: cluster.encryption, timeout)
         }
+        let nodes = others.map(\.answer) + [localReport].compactMap(\.self)
         return ClusterStatus(nodes: nodes, groupCount: cluster.groupCount)
             .checkingClusterID(cluster.admitsOtherClusters ? nil : cluster.id)
     }
@@ -89,13 +87,9 @@ package struct ClusterStatus: Sendable {
     /// `id`.
     func checkingClusterID(_ id: ClusterID?) -> ClusterStatus {
         let checked = nodes.map { node -> NodeReport in
-            guard let error = ProbeError(about: node, in: id) else {
-                return node
-            }
+            guard let error = ProbeError(about: node, in: id) else { return node }
             var report = NodeReport()
-            report.name = node.name
-            report.id = node.id
-            report.address = node.address
+            (report.name, report.id, report.address) = (node.name, node.id, node.address)
             report.problem = error
             return report
         }

@@ -53,11 +53,8 @@ package struct MembershipView: Sendable {
         for node in candidates where !(self.nodes + nodes).contains(where: { $0.id == node.id }) {
             nodes.append(node)
         }
-        let answers = await withTaskGroup { group in
-            for node in nodes where problems[node.id] == nil {
-                group.addTask { (node, await Self.fetchReport(of: node, in: cluster)) }
-            }
-            return await group.reduce(into: []) { $0.append($1) }
+        let answers = await nodes.filter { problems[$0.id] == nil }.askEach {
+            await Self.fetchReport(of: $0, in: cluster)
         }
         for (node, answer) in answers {
             switch answer {

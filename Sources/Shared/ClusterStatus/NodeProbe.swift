@@ -76,3 +76,15 @@ package enum NodeProbe {
         return try await connection.send(arguments)
     }
 }
+
+extension [NodeConfiguration] {
+    /// Asks all nodes at once. Returns the answers in the order of the nodes.
+    package func askEach<Answer: Sendable>(
+        _ ask: @escaping @Sendable (NodeConfiguration) async -> Answer
+    ) async -> [(node: NodeConfiguration, answer: Answer)] {
+        await withTaskGroup { tasks in
+            for (index, node) in enumerated() { tasks.addTask { (index, await ask(node)) } }
+            return await tasks.reduce(into: []) { $0.append($1) }
+        }.sorted { $0.0 < $1.0 }.map { (self[$0], $1) }
+    }
+}

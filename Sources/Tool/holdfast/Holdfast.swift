@@ -50,7 +50,7 @@ struct Holdfast: AsyncParsableCommand {
             }
             try await waiting.run()
         } catch {
-            (error as? CommandFailure)?.exit()
+            (error as? CommandFailure ?? (error as? AdminFailure).map(CommandFailure.init))?.exit()
             exit(withError: error)
         }
     }

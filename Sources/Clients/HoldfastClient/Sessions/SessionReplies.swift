@@ -97,6 +97,14 @@ struct ReplyMap {
     }
 }
 
+extension RESPValue {
+    /// Returns the number of sessions in the reply to a subcommand of SESSION.
+    func count(_ command: String) throws(HoldfastError) -> Int {
+        guard case .integer(let count) = self else { throw .malformedReply("SESSION \(command)") }
+        return Int(clamping: count)
+    }
+}
+
 extension HoldfastError {
     /// Returns the error for a malformed reply. The server received the command, so the outcome is
     /// unknown.

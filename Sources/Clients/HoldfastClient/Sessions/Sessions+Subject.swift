@@ -28,20 +28,12 @@ extension Sessions {
         count: Int = 100,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Page {
-        var arguments = Arguments(
-            "SESSION",
-            "LIST",
-            try validatedSubject(subject),
-            "COUNT",
-            "\(count)"
-        )
+        var arguments = Arguments("SESSION", "LIST", subject, "COUNT", "\(count)")
         arguments.addOption("AFTER", cursor)
-        let reply = try await send(arguments, HashSlot.of(Array(subject.utf8)), .read, deadline)
+        let reply = try await send(arguments, slot(of: subject), .read, deadline)
         let map = try ReplyMap(reply, "SESSION LIST")
         return Page(
-            sessions: try map.items("sessions").map { item throws(HoldfastError) in
-                try SessionInfo(item)
-            },
+            sessions: try map.items("sessions").map(SessionInfo.init),
             cursor: try map.optionalText("cursor")
         )
     }
@@ -89,11 +81,9 @@ extension Sessions {
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> [SessionEvent] {
         guard 1...1_000 ~= count else { throw .invalid("the count must be 1 to 1,000") }
-        var arguments = Arguments("SESSION", "HISTORY", try validatedSubject(subject))
-        arguments.addOption("COUNT", String(count))
-        let reply = try await send(arguments, HashSlot.of(Array(subject.utf8)), .read, deadline)
-        let items = try ReplyMap(reply, "SESSION HISTORY").items("events")
-        return try items.map { item throws(HoldfastError) in try SessionEvent(item) }
+        let arguments = Arguments("SESSION", "HISTORY", subject, "COUNT", "\(count)")
+        let reply = try await send(arguments, slot(of: subject), .read, deadline)
+        return try ReplyMap(reply, "SESSION HISTORY").items("events").map(SessionEvent.init)
     }
 
     /// Permanently ends a subject's sessions, deletes its known devices, and erases its name,
@@ -113,12 +103,9 @@ extension Sessions {
         by actor: String? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Int {
-        var arguments = Arguments("SESSION", "FORGET", try validatedSubject(subject))
+        var arguments = Arguments("SESSION", "FORGET", subject)
         arguments.addOption("BY", actor)
-        let slot = HashSlot.of(Array(subject.utf8))
-        let reply = try await send(arguments, slot, .idempotent, deadline)
-        guard case .integer(let count) = reply else { throw .malformedReply("SESSION FORGET") }
-        return Int(clamping: count)
+        return try await send(arguments, slot(of: subject), .idempotent, deadline).count("FORGET")
     }
 
     /// Sets fields in all live sessions of a subject at once, and keeps their other fields.
@@ -178,21 +165,8 @@ extension Sessions {
         _ deadline: Duration?
     ) async throws(HoldfastError) -> Int {
         guard !rest.isEmpty else { throw .invalid("no fields given") }
-        var arguments = Arguments(
-            "SESSION",
-            command,
-            try validatedSubject(subject),
-            "REQ",
-            Self.requestID()
-        )
+        var arguments = Arguments("SESSION", command, subject, "REQ", Self.requestID())
         arguments.list += rest
-        let reply = try await send(
-            arguments,
-            HashSlot.of(Array(subject.utf8)),
-            .idempotent,
-            deadline
-        )
-        guard case .integer(let count) = reply else { throw .malformedReply("SESSION \(command)") }
-        return Int(clamping: count)
+        return try await send(arguments, slot(of: subject), .idempotent, deadline).count(command)
     }
 }

@@ -33,7 +33,7 @@ public struct Sessions: Sendable {
         _ options: SessionOptions = SessionOptions(),
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Session {
-        let slot = HashSlot.of(Array(try validatedSubject(subject).utf8))
+        let slot = try slot(of: subject)
         if options.issuesRefreshToken || options.guest != nil || options.requestKey != nil {
             let key = options.requestKey ?? Self.requestID() + "." + Self.requestID()
             var arguments = Arguments("SESSION", "CREATE", subject, "REQ", key)
@@ -242,15 +242,14 @@ public struct Sessions: Sendable {
         _ actor: String?,
         _ deadline: Duration?
     ) async throws(HoldfastError) -> Int {
-        var arguments = Arguments("SESSION", "REVOKEALL", try validatedSubject(subject))
+        var arguments = Arguments("SESSION", "REVOKEALL", subject)
         for word in condition { arguments.add(word) }
         arguments.addOption("EXCEPT", kept?.rawValue)
         arguments.addOption("REASON", reason)
         arguments.addOption("BY", actor)
-        let slot = HashSlot.of(Array(subject.utf8))
-        let reply = try await send(arguments, slot, .idempotent, deadline)
-        guard case .integer(let count) = reply else { throw .malformedReply("SESSION REVOKEALL") }
-        return Int(clamping: count)
+        return try await send(arguments, slot(of: subject), .idempotent, deadline).count(
+            "REVOKEALL"
+        )
     }
 
     /// Lists the live sessions of a subject.
@@ -264,11 +263,10 @@ public struct Sessions: Sendable {
         of subject: String,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> [SessionInfo] {
-        let arguments = Arguments("SESSION", "LIST", try validatedSubject(subject))
-        let slot = HashSlot.of(Array(subject.utf8))
-        let reply = try await send(arguments, slot, .read, deadline)
+        let arguments = Arguments("SESSION", "LIST", subject)
+        let reply = try await send(arguments, slot(of: subject), .read, deadline)
         guard case .array(let items) = reply else { throw .malformedReply("SESSION LIST") }
-        return try items.map { item throws(HoldfastError) in try SessionInfo(item) }
+        return try items.map(SessionInfo.init)
     }
 
     // MARK: Helpers
@@ -285,9 +283,7 @@ public struct Sessions: Sendable {
         arguments.addOption("SUBJECT", subject)
         arguments.addOption("REASON", reason)
         arguments.addOption("BY", actor)
-        let reply = try await send(arguments, slot, .idempotent, deadline)
-        guard case .integer(let count) = reply else { throw .malformedReply("SESSION REVOKE") }
-        return count > 0
+        return try await send(arguments, slot, .idempotent, deadline).count("REVOKE") > 0
     }
 
     func send(
@@ -297,6 +293,10 @@ public struct Sessions: Sendable {
         _ deadline: Duration?
     ) async throws(HoldfastError) -> RESPValue {
         try await client.command(arguments.list, slot: slot, effect: effect, deadline: deadline)
+    }
+
+    func slot(of subject: String) throws(HoldfastError) -> UInt16 {
+        HashSlot.of(Array(try validatedSubject(subject).utf8))
     }
 
     func validatedSubject(_ subject: String) throws(HoldfastError) -> String {

@@ -148,9 +148,8 @@ struct SetupCheck: Sendable {
         if configuration.transport == nil, !HostName.isLoopback(node.host) {
             found.warning(
                 """
-                connections are not encrypted. Once no node will go back to an earlier release, \
-                add 'transport: {peers: both, clients: both}' to the configuration of all nodes, \
-                then replace 'both' by 'tls'
+                connections are not encrypted. Add 'transport: {peers: both, clients: both}' to \
+                the configuration of all nodes, then replace 'both' by 'tls'
                 """,
                 check: .tls
             )

@@ -34,19 +34,13 @@ extension NodeContext {
 
     /// Returns the history of each node.
     func historyJSON() async -> JSON {
-        await withTaskGroup(of: JSON.self) { tasks in
-            for node in knownNodes {
-                tasks.addTask {
-                    let samples = await self.fetchHistory(of: node).reports(of: node)
-                    return [
-                        "name": .text(node.name), "samples": .list(samples.map(\.countersJSON)),
-                    ]
-                }
-            }
-            var all: [JSON] = []
-            for await history in tasks { all.append(history) }
-            return .list(all)
+        let histories = await knownNodes.askEach(fetchHistory).map { node, history -> JSON in
+            [
+                "name": .text(node.name),
+                "samples": .list(history.reports(of: node).map(\.countersJSON)),
+            ]
         }
+        return .list(histories)
     }
 
     private func fetchHistory(of node: NodeConfiguration) async -> NodeHistory {

@@ -54,10 +54,6 @@ struct EventLists: Sendable {
         for list in EventList.allCases {
             members.append((list.rawValue, JSON(RESPValue.array(rows[list] ?? []))))
         }
-        // The released list of all that is not routine.
-        var notable = EventLists()
-        for (list, more) in rows where list != .routine { notable.add(more, to: .changes) }
-        members.append(("notable", JSON(RESPValue.array(notable.rows[.changes] ?? []))))
         return .object(members)
     }
 }

@@ -97,7 +97,8 @@ package struct BackupRun {
                     group,
                     cluster.groupCount
                 )
-                await waitBeforeRetry()
+                // Nothing announces a leader or free space. A cancellation is checked next.
+                try? await Task.sleep(for: Self.retryDelay)
             }
             guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
             status = await ClusterStatus.fetch(anyCluster)
@@ -115,14 +116,12 @@ package struct BackupRun {
                     )
                 )
             }
-            do throws(CopyError) {
+            do throws(BackupError) {
                 try await copy(group, of: node, to: writer)
                 return node.name
             } catch {
-                switch error {
-                case .reason(let reason): throw .reason(reason)
-                case .retryable(let text): copyFailure = "\(node.name): \(text)"
-                }
+                guard case .cluster(let text) = error else { throw error }
+                copyFailure = "\(node.name): \(text)"
             }
         }
         let reason = copyFailure ?? Self.noLeaderReason(status)
@@ -138,28 +137,14 @@ package struct BackupRun {
         return "no node that answers leads it (\(problems.joined(separator: "; ")))"
     }
 
-    private func waitBeforeRetry() async {
-        do {
-            // Poll: there is no notification when a group gets a leader or free space.
-            try await Task.sleep(for: Self.retryDelay)
-        } catch {
-            // The caller checks for cancellation.
-        }
-    }
-
     // MARK: Copying one group
 
-    private enum CopyError: Error {
-        /// The next attempt may succeed.
-        case retryable(String)
-        case reason(FatalReason)
-    }
-
+    /// After `BackupError.cluster`, the next attempt may succeed.
     private func copy(
         _ group: Int,
         of node: NodeConfiguration,
         to writer: BackupWriter
-    ) async throws(CopyError) {
+    ) async throws(BackupError) {
         let position = try await createSnapshot(group, of: node)
         let connection = RESPConnection(
             to: node,
@@ -174,12 +159,12 @@ package struct BackupRun {
         try write { () throws(LogStoreError) in
             try writer.beginGroup(at: position, byteCount: total)
         }
-        do throws(CopyError) {
+        do throws(BackupError) {
             var offset: UInt64 = 0
             while true {
                 guard chunk.total == total, chunk.tag == tag, !chunk.bytes.isEmpty,
                     UInt64(chunk.bytes.count) <= total - offset
-                else { throw .retryable("its snapshot has changed during the copy") }
+                else { throw .cluster("its snapshot has changed during the copy") }
                 let bytes = chunk.bytes[...]
                 try write { () throws(LogStoreError) in try writer.appendChunk(bytes) }
                 offset += UInt64(bytes.count)
@@ -193,7 +178,7 @@ package struct BackupRun {
         }
     }
 
-    private func write(_ body: () throws(LogStoreError) -> Void) throws(CopyError) {
+    private func write(_ body: () throws(LogStoreError) -> Void) throws(BackupError) {
         do {
             try body()
         } catch {
@@ -205,7 +190,7 @@ package struct BackupRun {
     private func checkCluster(
         _ firstChunk: [UInt8],
         of node: NodeConfiguration
-    ) throws(CopyError) {
+    ) throws(BackupError) {
         guard let found = ClusterID.parse(snapshotPrefix: firstChunk[...]),
             found != cluster.id
         else { return }
@@ -221,64 +206,47 @@ package struct BackupRun {
     private func createSnapshot(
         _ group: Int,
         of node: NodeConfiguration
-    ) async throws(CopyError) -> LogPosition {
+    ) async throws(BackupError) -> LogPosition {
         let reply = try await requestSnapshot(group, of: node).get()
         guard case .array(let parts) = reply, parts.count == 2,
             case .integer(let term) = parts[0], let term = UInt64(exactly: term),
             case .integer(let index) = parts[1], let index = UInt64(exactly: index)
-        else { throw .retryable("it sent an unexpected reply to the request for a snapshot") }
+        else { throw .cluster("it sent an unexpected reply to the request for a snapshot") }
         return LogPosition(term: Term(term), index: LogIndex(index))
     }
 
     /// Requests a new snapshot and returns the reply. Reports every second that it is still
     /// waiting.
-    private func requestSnapshot(
-        _ group: Int,
-        of node: NodeConfiguration
-    ) async -> Result<RESPValue, CopyError> {
+    private func requestSnapshot(_ group: Int, of node: NodeConfiguration) async -> Result<
+        RESPValue, BackupError
+    > {
         let connection = RESPConnection(
             to: node,
             using: cluster.encryption,
             timeout: Self.snapshotTimeout
         )
         defer { connection.close() }
-        return await withTaskGroup(of: Result<RESPValue, CopyError>?.self) { tasks in
+        let arguments = ["HOLDFAST", "BACKUP", "CUT", "\(group)"]
+        return await withTaskGroup(of: Result<RESPValue, BackupError>?.self) { tasks in
             tasks.addTask {
-                let arguments = ["HOLDFAST", "BACKUP", "CUT", "\(group)"]
-                do throws(CopyError) {
-                    return .success(
-                        try await Self.send(arguments, on: connection)
-                    )
+                do throws(BackupError) {
+                    return .success(try await Self.send(arguments, on: connection))
                 } catch {
                     return .failure(error)
                 }
             }
+            defer { tasks.cancelAll() }
             while true {
                 // After cancellation a sleep returns at once, which would make this loop spin.
-                if !Task.isCancelled { tasks.addTask { await Self.sleepOneSecond() } }
-                // The task group cannot be empty: the request's result has not been taken yet.
-                if let reply = await tasks.next()! {
-                    tasks.cancelAll()
-                    return reply
+                _ = tasks.addTaskUnlessCancelled {
+                    // Only paces the progress. Another task waits for the reply.
+                    try? await Task.sleep(for: .seconds(1))
+                    return nil
                 }
-                progress(
-                    "groups, waiting for the next one's snapshot",
-                    group,
-                    cluster.groupCount
-                )
+                if case let reply?? = await tasks.next() { return reply }
+                progress("groups, waiting for the next one's snapshot", group, cluster.groupCount)
             }
         }
-    }
-
-    /// Returns `nil` after a second.
-    private static func sleepOneSecond() async -> Result<RESPValue, CopyError>? {
-        do {
-            // Progress is reported once a second. Another task waits for the reply.
-            try await Task.sleep(for: .seconds(1))
-        } catch {
-            // The reply has arrived, or the backup was cancelled.
-        }
-        return nil
     }
 
     /// Reads the snapshot at `offset`. `total` is its size; `tag` identifies the file, to detect a
@@ -289,7 +257,7 @@ package struct BackupRun {
         at offset: UInt64,
         _ tag: UInt64?,
         from connection: RESPConnection
-    ) async throws(CopyError) -> (total: UInt64, tag: UInt64, bytes: [UInt8]) {
+    ) async throws(BackupError) -> (total: UInt64, tag: UInt64, bytes: [UInt8]) {
         var arguments = [
             "HOLDFAST", "BACKUP", "READ", "\(group)", "\(position.term.rawValue)",
             "\(position.index.rawValue)", "\(offset)",
@@ -300,17 +268,17 @@ package struct BackupRun {
             case .integer(let total) = parts[0], let total = UInt64(exactly: total),
             case .integer(let tag) = parts[1], let tag = UInt64(exactly: tag),
             case .bulk(let bytes) = parts[2]
-        else { throw .retryable("it sent an unexpected reply to the request for a snapshot") }
+        else { throw .cluster("it sent an unexpected reply to the request for a snapshot") }
         return (total, tag, Array(bytes))
     }
 
     private static func send(_ arguments: [String], on connection: RESPConnection)
-        async throws(CopyError) -> RESPValue
+        async throws(BackupError) -> RESPValue
     {
         do {
             return try await connection.send(arguments).unlessError()
         } catch {
-            throw .retryable("\(error)")
+            throw .cluster("\(error)")
         }
     }
 }

@@ -229,7 +229,7 @@ package struct EndedSessions: Hashable, Sendable {
     }
 
     /// Returns the line that says that all sessions which ended before `time` are above it. It is a
-    /// comment, so that earlier releases and scripts skip it.
+    /// comment, so that scripts skip it.
     package static func completenessComment(until time: CreationTime) -> String {
         "# complete until \(time)"
     }

@@ -2,9 +2,9 @@
 // block it.
 
 import ClusterStatus
-import Glibc
 import HoldfastWire
 import Keyspace
+import NodeBasics
 
 /// What a server has under a key.
 enum StoredKey: Equatable {
@@ -79,11 +79,7 @@ final class KeyReader {
 
     var name: String { connection.name }
 
-    static var now: Int64 {
-        var clock = timespec()
-        clock_gettime(CLOCK_REALTIME, &clock)
-        return Int64(clock.tv_sec) * 1_000 + Int64(clock.tv_nsec) / 1_000_000
-    }
+    static var now: Int64 { WallClock.microseconds() / 1_000 }
 
     init(_ connect: @escaping () async throws(ProbeError) -> ImportConnection)
         async throws(ProbeError)

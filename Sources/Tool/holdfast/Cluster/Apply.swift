@@ -42,9 +42,7 @@ struct Apply: AsyncParsableCommand {
         let file = try file.map(SettingsFile.load)
         let cluster = await options.cluster.connect()
         guard let file else {
-            do { return printOutput(try await StoredSettings(of: cluster).settings.yaml) } catch {
-                throw CommandFailure(from: error)
-            }
+            return printOutput(try await StoredSettings(of: cluster).settings.yaml)
         }
         let plan = try await file.apply(to: cluster, as: options.cluster.login.name, isDry: dryRun)
         {

@@ -42,12 +42,8 @@ struct ReportCommand: AsyncParsableCommand {
         }
         let known = await cluster.connect().withAllMembers()
         let status = await ClusterStatus.fetch(known)
-        let nodes = await withTaskGroup { tasks in
-            for node in known.nodes {
-                tasks.addTask { (node.name, await Self.part(of: node, in: known)) }
-            }
-            return await tasks.reduce(into: []) { $0.append($1) }.sorted { $0.0 < $1.0 }
-        }
+        let nodes = await known.nodes.askEach { await Self.part(of: $0, in: known) }
+            .map { ($0.name, $1) }.sorted { $0.0 < $1.0 }
         let report: JSON = [
             "time": .number(now.unixSeconds), "tool": .text(Release.version),
             "verdict": .text(ClusterVerdict(status).text),
@@ -76,11 +72,10 @@ struct ReportCommand: AsyncParsableCommand {
                 ["HOLDFAST", "REPORT"],
                 using: cluster.encryption,
                 timeout: .seconds(5)
-            )
+            ).unlessError()
         } catch {
             return ["problem": .text("\(error)")]
         }
-        if let error = reply.asError { return ["problem": .text(error.text)] }
         let fields = ReplyFields(reply)
         let samples = (fields.text("metrics") ?? "").utf8.split(separator: UInt8(ascii: "\n"))
             .filter { $0.first != UInt8(ascii: "#") }

@@ -85,12 +85,7 @@ struct Doctor: AsyncParsableCommand {
     /// The options by which a suggested command reaches the same cluster.
     private var connection: String {
         let cluster = options.cluster
-        let given = [
-            ("config", cluster.file.config), ("ca", cluster.ca), ("user", cluster.login.user),
-            ("password-file", cluster.login.passwordFile),
-        ]
         return cluster.nodes.map { " --node " + "\($0)".shellWord }.joined()
-            + given.compactMap { name, value in value.map { " --\(name) \($0.shellWord)" } }
-            .joined()
+            + cluster.connection.words(with: cluster.file)
     }
 }

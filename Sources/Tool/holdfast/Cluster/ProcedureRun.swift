@@ -114,18 +114,12 @@ private struct ProgressLine {
 
     mutating func show(_ text: String) {
         guard text != shown else { return }
-        write(isTerminal ? "\r\u{1b}[K" + text : text + "\n")
+        writeToStandardError(isTerminal ? "\r\u{1b}[K" + text : text + "\n")
         shown = text
     }
 
     mutating func end() {
-        if isTerminal, !shown.isEmpty { write("\n") }
+        if isTerminal, !shown.isEmpty { writeToStandardError("\n") }
         shown = ""
-    }
-
-    private func write(_ text: String) {
-        let bytes = Array(text.utf8)
-        // If standard error is closed, the failure cannot be reported.
-        _ = bytes.withUnsafeBytes { Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count) }
     }
 }

@@ -61,14 +61,9 @@ struct Top: AsyncParsableCommand {
 
     /// Returns the counts of the nodes that answer, by their ids.
     private func loads(of cluster: KnownCluster) async -> [UInt64: [UserLoad]] {
-        await withTaskGroup { tasks in
-            for node in await cluster.withAllMembers().nodes {
-                tasks.addTask {
-                    (node.number, await UserLoad.fetch(node, using: cluster.encryption))
-                }
-            }
-            return await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
-        }
+        await cluster.withAllMembers().nodes
+            .askEach { await UserLoad.fetch($0, using: cluster.encryption) }
+            .reduce(into: [:]) { $0[$1.node.number] = $1.answer }
     }
 
     /// Returns the tables of the busiest applications and users, over all nodes.

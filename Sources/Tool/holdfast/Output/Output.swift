@@ -44,10 +44,11 @@ func reportWarnings(_ texts: [String]) { for text in texts { reportError("warnin
 
 /// Prints lines to standard error, as when standard output carries a backup.
 func printToStandardError(_ lines: [String]) {
-    let bytes = Array(lines.map { TerminalText.line($0) + "\n" }.joined().utf8)
-    // If standard error is closed, the error cannot be reported.
-    _ = bytes.withUnsafeBytes { write(STDERR_FILENO, $0.baseAddress, $0.count) }
+    writeToStandardError(lines.map { TerminalText.line($0) + "\n" }.joined())
 }
+
+/// Writes trusted text as it is. If standard error is closed, that cannot be reported.
+func writeToStandardError(_ text: String) { _ = writeAll(Array(text.utf8)[...], to: STDERR_FILENO) }
 
 /// Prints the reason and ends the process with its exit code.
 func fail(_ reason: FatalReason) -> Never { CommandFailure(reason).exit() }

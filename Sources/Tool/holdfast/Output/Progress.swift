@@ -9,18 +9,14 @@ struct ProgressBar {
 
     /// Shows that `done` of `total` steps are done.
     mutating func show(_ label: String, _ done: Int, of total: Int) {
-        if let next = text.show(label, done, of: total, after: .now - started) { write(next) }
+        if let next = text.show(label, done, of: total, after: .now - started) {
+            writeToStandardError(next)
+        }
     }
 
     /// Removes the bar from the terminal.
     mutating func clear() {
-        if let last = text.clear() { write(last) }
-    }
-
-    private func write(_ text: String) {
-        let bytes = Array(text.utf8)
-        // If standard error is closed, the failure cannot be reported.
-        _ = bytes.withUnsafeBytes { Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count) }
+        if let last = text.clear() { writeToStandardError(last) }
     }
 }
 

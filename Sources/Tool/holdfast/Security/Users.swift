@@ -38,47 +38,30 @@ struct UserOptions: ParsableArguments {
     @Flag(help: "Print JSON instead of text.")
     var json = false
 
-    /// Runs `body`. Throws exit code 1 if the cluster refuses the request, and ends the process if
-    /// it cannot be reached.
-    func run<Answer>(
-        on cluster: KnownCluster,
-        _ body: (Users) async throws(AdminFailure) -> Answer
-    ) async throws -> Answer {
-        do throws(AdminFailure) {
-            return try await body(Users(of: cluster))
-        } catch {
-            guard case .refused = error else { fail(.unavailable("\(error)")) }
-            throw CommandFailure("\(error)")
-        }
-    }
-
-    /// Makes a change, calls `show`, and waits until the nodes know the change. If `change` returns
-    /// `false`, reports `problem` instead.
-    func apply(
-        _ change: (Users) async throws(AdminFailure) -> Bool,
-        orReport problem: String,
+    /// Makes a change to a user, calls `show`, and waits until the nodes know the change. If
+    /// `change` returns `false`, reports `problem` instead, or that the user is unknown.
+    func change(
+        _ name: String,
+        orReport problem: String? = nil,
+        _ change: (Users) async throws -> Bool,
         show: () -> Void
     ) async throws {
         let known = await cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
-        guard try await run(on: known, change) else {
-            throw CommandFailure(problem)
+        guard try await change(Users(of: known)) else {
+            throw CommandFailure(problem ?? "no user '\(name)'; see 'holdfast users list'")
         }
         // Before the wait: an interruption must not lose a new password.
         show()
         await watch.finish(known, changing: "users")
     }
 
-    /// Changes a user, which must exist.
-    func change(_ name: String, _ changes: [String], show: () -> Void) async throws {
-        try await apply(
-            { users throws(AdminFailure) in try await users.change(name, changes) },
-            orReport: Self.unknown(name),
-            show: show
-        )
+    /// Does the same, and prints the user's name with `result`.
+    func change(_ name: String, saying result: String, _ body: (Users) async throws -> Bool)
+        async throws
+    {
+        try await change(name, body) { show(name, result) }
     }
-
-    static func unknown(_ name: String) -> String { "no user '\(name)'; see 'holdfast users list'" }
 
     func show(_ name: String, _ successText: String) {
         printOutput(["name": .text(name)], if: json, else: "\(name) \(successText)")
@@ -154,19 +137,13 @@ struct UsersAdd: AsyncParsableCommand {
         let secret = password.resolve()
         let role = role.name
         try UserSetting(name: name, role: role, app: application).check(replacing: nil)
-        try await options.apply(
-            { users throws(AdminFailure) in
-                try await users.add(
-                    name,
-                    role: role,
-                    verifier: secret.verifier(nil),
-                    to: application
-                )
-            },
-            orReport: "the user '\(name)' exists already; 'holdfast users password' sets a new "
-                + "password",
-            show: { password.show(name, secret.password, json: options.json) }
-        )
+        let problem =
+            "the user '\(name)' exists already; 'holdfast users password' sets a new password"
+        try await options.change(name, orReport: problem) {
+            try await $0.add(name, role: role, verifier: secret.verifier(nil), to: application)
+        } show: {
+            password.show(name, secret.password, json: options.json)
+        }
     }
 }
 
@@ -208,53 +185,29 @@ struct UsersPassword: AsyncParsableCommand {
     }
 
     func run() async throws {
-        switch step {
-        case nil:
-            let secret = password.resolve()
-            try await options.apply(
-                { users throws(AdminFailure) in
-                    // A new verifier would close the connections, also for the same password.
-                    var stored: String?
-                    if password.newPasswordFile != nil {
-                        stored = try await users.verifier(of: name, for: secret.password)
-                    }
-                    if stored == nil { try await warn(ifReplaced: secret.password, users) }
-                    return try await users.change(
-                        name,
-                        ["VERIFIER", stored ?? secret.verifier(nil)]
-                    )
-                },
-                orReport: UserOptions.unknown(name),
-                show: { password.show(name, secret.password, json: options.json) }
-            )
-        case .retainCurrent?:
-            let secret = password.resolve()
-            try await options.apply(
-                { users throws(AdminFailure) in
-                    try await warn(ifReplaced: secret.password, users)
-                    return try await users.addPassword(of: name, verifier: secret.verifier)
-                },
-                orReport: UserOptions.unknown(name),
-                show: {
-                    password.show(name, secret.password, json: options.json, isSecond: true)
-                }
-            )
-        case .discardOld?, .discardNew?:
-            try await options.apply(
-                { users throws(AdminFailure) in
-                    try await users.discardPassword(of: name, isOld: step == .discardOld)
-                },
-                orReport: UserOptions.unknown(name),
-                show: { options.show(name, "has one password") }
-            )
+        guard step == nil || step == .retainCurrent else {
+            return try await options.change(name, saying: "has one password") {
+                try await $0.discardPassword(of: name, isOld: step == .discardOld)
+            }
         }
-    }
-
-    private func warn(ifReplaced text: String, _ users: Users) async throws(AdminFailure) {
-        guard password.newPasswordFile != nil, try await users.hasReplaced(text, of: name) else {
-            return
+        let (secret, isChosen) = (password.resolve(), password.newPasswordFile != nil)
+        try await options.change(name) { users in
+            // A new verifier would close the connections, also for the same password.
+            let stored =
+                isChosen && step == nil
+                ? try await users.verifier(of: name, for: secret.password) : nil
+            if isChosen, stored == nil, try await users.hasReplaced(secret.password, of: name) {
+                reportWarnings([
+                    "this brings back a password that was replaced, and may have leaked"
+                ])
+            }
+            guard step == nil else {
+                return try await users.addPassword(of: name, verifier: secret.verifier)
+            }
+            return try await users.change(name, ["VERIFIER", stored ?? secret.verifier(nil)])
+        } show: {
+            password.show(name, secret.password, json: options.json, isSecond: step != nil)
         }
-        reportWarnings(["this brings back a password that was replaced, and may have leaked"])
     }
 }
 
@@ -273,8 +226,8 @@ struct UsersRole: AsyncParsableCommand {
     var role: UserRole
 
     func run() async throws {
-        try await options.change(name, ["ROLE", role.name]) {
-            options.show(name, "has the role \(role.name)")
+        try await options.change(name, saying: "has the role \(role.name)") {
+            try await $0.change(name, ["ROLE", role.name])
         }
     }
 }
@@ -295,11 +248,9 @@ struct UsersMove: AsyncParsableCommand {
     var application: String
 
     func run() async throws {
-        try await options.apply(
-            { users throws(AdminFailure) in try await users.move(name, to: application) },
-            orReport: UserOptions.unknown(name),
-            show: { options.show(name, "belongs to \(application)") }
-        )
+        try await options.change(name, saying: "belongs to \(application)") {
+            try await $0.move(name, to: application)
+        }
     }
 }
 
@@ -315,7 +266,9 @@ struct UsersDisable: AsyncParsableCommand {
     var name: String
 
     func run() async throws {
-        try await options.change(name, ["STATE", "OFF"]) { options.show(name, "is disabled") }
+        try await options.change(name, saying: "is disabled") {
+            try await $0.change(name, ["STATE", "OFF"])
+        }
     }
 }
 
@@ -331,7 +284,9 @@ struct UsersEnable: AsyncParsableCommand {
     var name: String
 
     func run() async throws {
-        try await options.change(name, ["STATE", "ON"]) { options.show(name, "is enabled") }
+        try await options.change(name, saying: "is enabled") {
+            try await $0.change(name, ["STATE", "ON"])
+        }
     }
 }
 
@@ -347,11 +302,7 @@ struct UsersRemove: AsyncParsableCommand {
     var name: String
 
     func run() async throws {
-        try await options.apply(
-            { users throws(AdminFailure) in try await users.remove(name) },
-            orReport: UserOptions.unknown(name),
-            show: { options.show(name, "is removed") }
-        )
+        try await options.change(name, saying: "is removed") { try await $0.remove(name) }
     }
 }
 
@@ -364,10 +315,7 @@ struct UsersList: AsyncParsableCommand {
     @OptionGroup var options: UserOptions
 
     func run() async throws {
-        let cluster = await options.cluster.connect()
-        let users = try await options.run(on: cluster) { users throws(AdminFailure) in
-            try await users.list()
-        }
+        let users = try await Users(of: options.cluster.connect()).list()
         guard !options.json else {
             let items = users.map { user -> JSON in
                 let item: JSON = [

@@ -216,7 +216,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         } catch {
             // A reader that closes the pipe, such as `head`, is not an error.
             if isOutputClosed() { throw ExitCode.success }
-            throw failure(error)
+            throw CommandFailure(.disk("\(error)"))
         }
     }
 
@@ -240,12 +240,8 @@ struct SessionEventsCommand: AsyncParsableCommand {
         do {
             try DurableFile.replace(cursor, with: Array(text.utf8))
         } catch {
-            throw failure(error)
+            throw CommandFailure(.disk("\(error)"))
         }
-    }
-
-    private func failure(_ error: LogStoreError) -> CommandFailure {
-        return CommandFailure(.disk("\(error)"))
     }
 }
 

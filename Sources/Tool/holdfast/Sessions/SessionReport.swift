@@ -2,9 +2,9 @@
 // object.
 
 import Bytes
-import Glibc
 import HoldfastAdmin
 import HoldfastClient
+import NodeBasics
 
 /// Named values that a command prints as text or JSON.
 struct Report {
@@ -128,9 +128,7 @@ struct Report {
 
     /// Formats a time relative to the local clock, which is accurate enough for display.
     private static func relativeText(_ time: Timestamp) -> String {
-        var clock = timespec()
-        clock_gettime(CLOCK_REALTIME, &clock)
-        let now = Timestamp(millisecondsSince1970: Int64(clock.tv_sec) * 1_000)
+        let now = Timestamp(millisecondsSince1970: WallClock.microseconds() / 1_000_000 * 1_000)
         let seconds = time.duration(since: now).components.seconds
         let distance = seconds.magnitude
         let units: [(UInt64, String)] = [(86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")]
