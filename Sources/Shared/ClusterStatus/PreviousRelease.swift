@@ -1,8 +1,12 @@
 // Recognizes the nodes that are too old to work with this release, and names the way out.
 
+import Bytes
+
 extension NodeReport {
     /// Whether the node answers, and runs a release before the previous one.
-    var runsRetiredRelease: Bool { !version.isEmpty && levels.supported < 6 }
+    var runsRetiredRelease: Bool {
+        !version.isEmpty && levels.supported < ClusterLevel.floor.rawValue
+    }
 }
 
 extension ProbeError {

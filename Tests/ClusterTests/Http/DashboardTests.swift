@@ -109,7 +109,7 @@ struct DashboardTests {
             var page = ""
             // A node may not know the user yet.
             try await cluster.wait(or: page) {
-                page = try Self.page("#\(path)", as: user, cluster)
+                page = try Self.page("#/sessions/default/\(path)", as: user, cluster)
                 return ["Serving; it survives one failure", "1 session of", "user-added", "14 min"]
                     .allSatisfy { page.contains(">\($0)") } && page.contains("<b>Zone east</b>")
             }
@@ -128,7 +128,7 @@ struct DashboardTests {
 
             for name in ["n1", "n3"] { try cluster.crash(name) }
             try await cluster.wait(or: page) {
-                page = try Self.page("#\(path)", as: user, cluster)
+                page = try Self.page("#/sessions/default/\(path)", as: user, cluster)
                 return page.contains(">Not serving: no majority") && page.contains("search failed")
             }
             #expect(page.contains("<b>unknown</b><span>sessions"), "\(page)")

@@ -121,7 +121,7 @@ struct ImportSourceTests {
             try cluster.importing("--finish --match c", 69, "without --match")
             try cluster.importing("--finish", 0, "has ended")
             try ask(redis.port, "DEL c")
-            try cluster.importing("\(redis.url) --again", 0, "2 keys from before --again")
+            try cluster.importing("\(redis.url) --again", 0, "2 keys from before this import")
             try ask(redis.port, "DEL e")
             try cluster.importing(redis.url, 0, "1 keys deleted")
             try cluster.importing("\(redis.url) --prefer source", 0, "1 keys copied")
