@@ -13,7 +13,7 @@ package import Transport
 
 package struct RESPConnection: Sendable {
     /// Stands for a reply beyond the parser's limits. It ends the batch and the connection.
-    package static let oversized = RESPValue.error("OVERSIZED the reply is too large")
+    package static let oversized = RESPValue.error("OVERSIZED")
 
     /// For a caller that runs on the connection's event loop, and sets its own time limit.
     package let handler: EventLoopFuture<NIOLoopBound<RequestHandler>>
