@@ -62,6 +62,11 @@ PHRASES = {
 MODULE_BANNED = {
     "holdfast": {r"(?<!Swift\.)\bprint\(": "printOutput(), which keeps control characters from the terminal"},
 }
+# Levels below the floor are replayed, never served, so only these modules may name them and their rules.
+REPLAYING = {"Keyspace", "StateMachine"}
+REPLAY_RULES = "Sources/Core/Keyspace/ReplayRules.swift"
+# The only files that may name a release, apart from the version of this one.
+RELEASE_FILES = {"PreviousRelease.swift", "Release.swift"}
 FUNCTION = re.compile(r"^(\s*)(?:@\w+(?:\([^)]*\))?\s+)*(?:[a-z]+(?:\([a-z]+\))?\s+)*(?:func\b|init[?(<])")
 
 
@@ -78,6 +83,20 @@ def imports():
         platform = set() if name in PURE | WITHOUT_PLATFORM else PLATFORM
         allowed[name] = declared | platform | MORE_IMPORTS.get(name, set())
     return allowed
+
+
+@functools.cache
+def old_levels():
+    """Returns the pattern for a use of a level below the floor, or of one of its rules."""
+    names = "|".join(re.findall(r"static var (\w+): Self", (pathlib.Path(__file__).parent.parent / REPLAY_RULES).read_text()))
+    return re.compile(rf"\.has\(\.({names})\)|[lL]evel\b(\.|[\s:<>=!?]+\.)({names})\b|ClusterLevel\(rawValue: \d")
+
+
+def check_levels(parts, number, line):
+    if parts[2] not in REPLAYING and parts[-1] != "ClusterLevel.swift" and old_levels().search(strip(line)):
+        yield number, f"only {' and '.join(sorted(REPLAYING))} know levels below the floor"
+    if parts[-1] not in RELEASE_FILES and re.search(r"(?<![\d.])0\.\d+\.0\b(?!\.\d)", line):
+        yield number, "what is only for an earlier release belongs in PreviousRelease.swift"
 
 
 def strip(line):
@@ -99,6 +118,8 @@ def check(path, text):
         if len(line) > WIDTH:
             yield number, f"{len(line)} columns; at most {WIDTH}"
         yield from check_words(module, number, line)
+        if parts[0] == "Sources":
+            yield from check_levels(parts, number, line)
     yield from check_functions(lines)
 
 
@@ -198,6 +219,9 @@ def check_test_names(page, tests):
 
 
 PLANTED = [
+    ("Sources/Core/Replica/A.swift", "// x\nlet a = machine.level.has(.prices)\n", "below the floor"),
+    ("Sources/Core/Replica/A.swift", "// x\nlet a = machine.level >= .third\n", "below the floor"),
+    ("Sources/Tool/holdfast/A.swift", "// As in 0.4.0.\n", "earlier release"),
     ("Tests/ATests/A.swift", "// Begins anew.", "hard to read"),
     ("Sources/Core/RaftCore/A.swift", "// x\nimport Foundation\n", "may not import"),
     ("Sources/Core/RaftCore/A.swift", "// x\npackage import NIOCore\n", "may not import"),

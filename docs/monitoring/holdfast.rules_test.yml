@@ -195,16 +195,16 @@ tests:
           - {labels: '{alertname="HoldfastStartTakesLong"}', value: 1}
           - {labels: '{alertname="HoldfastLogoutsForgotten"}', value: 1}
 
-  - name: an upgrade is reported if a group is not finalized after a day
+  - name: an upgrade is reported if a group is not finalized after two days
     interval: 1m
     input_series:
-      - {series: 'holdfast_unfinalized_groups{instance="n1"}', values: '8x100 1x1400'}
-      - {series: 'holdfast_unfinalized_groups{instance="other"}', values: '8x100 0x1400'}
+      - {series: 'holdfast_unfinalized_groups{instance="n1"}', values: '8x100 1x2900'}
+      - {series: 'holdfast_unfinalized_groups{instance="other"}', values: '8x100 0x2900'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 23h
+        eval_time: 47h
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 25h
+        eval_time: 49h
         exp_samples:
           - {labels: '{alertname="HoldfastUpgradeNotFinalized", instance="n1"}', value: 1}
 

@@ -190,10 +190,10 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
 
-      # A day leaves time to try a release while each node can still go back.
+      # The format rises by itself a day after the last node's upgrade.
       - alert: HoldfastUpgradeNotFinalized
         expr: holdfast_unfinalized_groups > 0
-        for: 1d
+        for: 2d
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} groups lack the features of the release on {{ $labels.instance }}: see 'holdfast upgrade status'"
