@@ -72,7 +72,6 @@ package struct ErrorReply: Error, Hashable, Sendable {
     package var isTooManyClients: Bool { starts(with: "ERR max number of clients") }
     package static let syntax = ErrorReply("ERR syntax error")
     package var isUnknownCommand: Bool { starts(with: "ERR unknown command") }
-    package var isUnknownSubcommand: Bool { starts(with: "ERR unknown subcommand") }
     package static let notInteger = ErrorReply("ERR value is not an integer or out of range")
 
     package static func arity(_ command: String) -> ErrorReply {

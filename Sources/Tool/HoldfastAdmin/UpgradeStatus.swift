@@ -1,5 +1,5 @@
-// Reports, holds and finalizes a rolling upgrade. The cluster level is the version of the features in use;
-// it can be raised once every node supports the new one.
+// Reports, holds and finalizes a rolling upgrade. The cluster level is the version of the features
+// in use; it can be raised once every node supports the new one.
 
 import ClusterConfig
 package import ClusterStatus

@@ -84,7 +84,9 @@ struct FatalEntryTests {
     func unreadable() async throws {
         let cluster = try TestCluster(nodeCount: 1, groupCount: 1)
         defer { cluster.remove() }
-        let old = Command.oldCall(try #require(try OldCall(Self.call(["SET", "a", "1"]))))
+        // SET a 1
+        var reader = ByteReader([0, 0, 0, 1, 97, 1, 49])
+        let old = Command.oldCall(try OldCall(tag: 32, from: &reader))
         // Only an operator's change can have a requester.
         let bad = Command.audited(.time, by: Requester(user: [], address: []))
         let entries: [[Command]] = [
@@ -134,6 +136,12 @@ struct FatalEntryTests {
         let logs = try cluster.names.map(cluster.log(of:))
         var latest = try #require(logs.max { $0.rank < $1.rank })
         latest.hardState.term = try #require(logs.map(\.hardState.term).max())
+        // The leader has raised the group to the floor. An earlier release would not have.
+        for (index, entry) in latest.entries.enumerated()
+        where try Self.commands(of: entry).contains(.raiseLevel(.floor)) {
+            latest.entries[index] = Entry(term: entry.term, index: entry.index, content: .noop)
+        }
+        try cluster.append([], to: latest, at: "n3")
         let logouts: [Command] = try tokens.map {
             .revoke(RevokeSession(handle: try #require(.init(text: "\($0.handle)"))))
         }
