@@ -260,7 +260,7 @@ struct ReceivedSnapshotTests {
         #expect(try streams.read(beyond) == .gone)
         streams.close(NodeID(1))
         #expect(streams.count == 1)
-        streams.closeAll()
+        streams.close(NodeID(3))
         let again = SnapshotFetch(follower: NodeID(3), mark: mark, offset: 0, bytesMax: 16)
         #expect(try streams.read(again) == .gone)
         try store.close()

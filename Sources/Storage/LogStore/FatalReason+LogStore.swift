@@ -3,6 +3,13 @@
 package import NodeBasics
 package import Sealing
 
+extension DurableFile {
+    /// Reads a small file like `read`, for a start that cannot go on if that fails.
+    package static func readAtStart(_ path: String, bytesMax: Int) throws(StartError) -> [UInt8]? {
+        do { return try read(path, bytesMax: bytesMax) } catch { throw .reason(.smallFile(error)) }
+    }
+}
+
 extension FatalReason {
     /// Converts the error of a small file that cannot be read or written; the log is not affected.
     package static func smallFile(_ error: LogStoreError) -> FatalReason {

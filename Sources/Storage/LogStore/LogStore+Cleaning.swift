@@ -156,11 +156,7 @@ extension LogStore {
 
     private func databaseBytes() throws(LogStoreError) -> (total: Int, free: Int) {
         try checkUsable()
-        do {
-            return try journal.byteCounts()
-        } catch {
-            throw fail("counting pages", error)
-        }
+        return try attempt("counting pages", journal.byteCounts)
     }
 
     /// Returns a plan that relocates all live data if some rows are unencrypted and new ones are
@@ -256,19 +252,11 @@ extension LogStore {
     func decryptedRow(
         _ sequence: UInt64
     ) throws(LogStoreError) -> (row: [UInt8], key: RowSeal.Key) {
-        let blob: [UInt8]?
-        do {
-            blob = try journal.row(sequence)
-        } catch {
-            throw fail("reading a row", error)
-        }
-        guard let blob else {
-            throw fail("reading a row", LogStoreError.damage(.missingRow(sequence: sequence)))
-        }
-        do {
+        try attempt("reading a row") {
+            guard let blob = try journal.row(sequence) else {
+                throw LogStoreError.damage(.missingRow(sequence: sequence))
+            }
             return try RowSeal.open(blob, sequence: sequence, keys)
-        } catch {
-            throw fail("reading a row", error)
         }
     }
 
@@ -281,13 +269,11 @@ extension LogStore {
         guard let first = map.oldestRow, first >= plan.cutoff else { return }
         // The start names the row before `first`. Each row contains the hash of its predecessor.
         let start = ChainMark(sequence: first - 1, chain: try decodedRow(first).chain)
-        do {
+        try attempt("moving the start of the journal") {
             // Recovery reports data loss if the last durable row, as recorded in the sidecar, is
             // before the start. So sync the sidecar first.
             try syncSidecar()
             try journal.move(startTo: start)
-        } catch {
-            throw fail("moving the start of the journal", error)
         }
         map.dropRows(before: first)
         keyUsage.forget(before: first)
@@ -298,15 +284,12 @@ extension LogStore {
     private func removeObsoleteRows() throws(LogStoreError) {
         // A single store may add more than a step usually removes.
         let stored = storedSinceCleaning
-        let removed: Int
-        do {
-            removed = try journal.removeRows(
+        let removed = try attempt("removing rows") {
+            try journal.removeRows(
                 through: map.firstRow - 1,
                 rowsMax: max(cleaning.removedRowsMax, 2 * stored.rows),
                 bytesMax: max(cleaning.removedBytesMax, 2 * stored.bytes)
             )
-        } catch {
-            throw fail("removing rows", error)
         }
         statistics.removedRows += removed
         hasObsoleteRows = removed > 0

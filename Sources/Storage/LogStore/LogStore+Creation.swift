@@ -28,11 +28,10 @@ extension LogStore {
         let lostJournalError = LogStoreError.damage(.missingFile(directory.databasePath))
         let hasWAL = access(directory.walPath, F_OK) == 0
         let wasSetAside = votes?.records.allSatisfy(\.isRepairing) == true
-        let hasSnapshots = try !snapshots.isEmpty()
+        let hasSnapshots = try !snapshots.names().isEmpty
         let isNew = votes == nil && !hasSnapshots && !isUsed
         guard !hasWAL, isNew || wasSetAside else { throw lostJournalError }
-        var status = stat()
-        let hasSidecar = stat(directory.sidecarPath, &status) == 0 && status.st_size > 0
+        let hasSidecar = FileStatus(directory.sidecarPath)?.size ?? 0 > 0
         let emptyContents = Sidecar.Contents(row: origin, votes: 0)
         let sidecar = try Sidecar(
             path: directory.sidecarPath,
@@ -41,7 +40,7 @@ extension LogStore {
         do throws(LogStoreError) {
             guard try sidecar.read().row == origin else { throw lostJournalError }
             try sidecar.persist(emptyContents)
-            try directory.makeDatabaseFile()
+            try DataDirectory.makeEmptyFile(directory.databasePath)
             return sidecar
         } catch {
             sidecar.close()

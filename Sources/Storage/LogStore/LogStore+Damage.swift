@@ -73,16 +73,8 @@ extension LogStore {
     ) throws(LogStoreError) -> [GroupID: HardState] {
         var states: [GroupID: HardState] = [:]
         do {
-            try Journal.inspect(database) { journal in
-                var journalReader = try JournalReader(
-                    journal,
-                    durable: durable.row,
-                    identity: identity,
-                    keys: keys
-                )
-                try journalReader.readRows(progress: nil) { row in
-                    for part in row.parts { states[part.group] = part.hardState }
-                }
+            _ = try JournalReader.inspect(database, durable.row, identity, keys, progress: nil) {
+                for part in $0.parts { states[part.group] = part.hardState }
             }
         } catch {
             // The journal is known to be damaged; other errors are unexpected.

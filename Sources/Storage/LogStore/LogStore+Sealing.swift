@@ -31,7 +31,7 @@ extension LogStore {
         try checkUsable()
         precondition(isRecovered, "call recover first")
         guard keys.current != nil else { return }
-        guard try !isJournalSealed() else { return }
+        guard try !attempt("reading the journal", journal.isFullySealed) else { return }
         if let free {
             let needed = try spaceToSeal()
             guard needed <= free else {
@@ -39,22 +39,12 @@ extension LogStore {
             }
         }
         try sealSnapshots(progress, report)
-        do {
+        try attempt("sealing the journal") {
             // The cleaner rewrites all live data, now sealed, and deletes the unencrypted rows.
             while try clean() == .unfinished { progress() }
             try recreateDatabase()
-        } catch {
-            throw fail("sealing the journal", error)
         }
         report(.journal)
-    }
-
-    private func isJournalSealed() throws(LogStoreError) -> Bool {
-        do {
-            return try journal.isFullySealed()
-        } catch {
-            throw fail("reading the journal", error)
-        }
     }
 
     /// Returns the free space that sealing needs. Snapshots grow, because sealed data is not
@@ -63,14 +53,12 @@ extension LogStore {
     private func spaceToSeal() throws(LogStoreError) -> UInt64 {
         let growth = try snapshots.bytesNeededToSeal()
         var journalSize = Limits.emptyDatabaseBytes
-        do {
+        try attempt("reading the journal") {
             let start = ChainMark(sequence: map.firstRow - 1, chain: origin.chain)
             try journal.forEachRow(after: start) { _, row, _ in
                 journalSize +=
                     UInt64(RowCodec.uncompressedSize(row)) + UInt64(Limits.rowOverheadBytes)
             }
-        } catch {
-            throw fail("reading the journal", error)
         }
         return growth + 3 * journalSize
     }

@@ -333,11 +333,7 @@ package final class LogStore {
     /// Copies the write-ahead log into the database, so that it does not grow forever.
     package func checkpoint() throws(LogStoreError) {
         try checkUsable()
-        do {
-            try journal.checkpoint()
-        } catch {
-            throw fail("checkpoint", error)
-        }
+        try attempt("checkpoint") { try journal.checkpoint() }
         statistics.checkpoints += 1
     }
 
@@ -369,11 +365,8 @@ package final class LogStore {
 
     /// Closes the store after a failed recovery, without a checkpoint.
     package func abandon() {
-        do throws(LogStoreError) {
-            try close(checkpointing: false)
-        } catch {
-            // The caller reports the original error.
-        }
+        // The caller reports the original error.
+        try? close(checkpointing: false)
     }
 
     // MARK: Failure
@@ -381,6 +374,11 @@ package final class LogStore {
     /// Throws if the store has failed or is closed.
     func checkUsable() throws(LogStoreError) {
         if let failure { throw failure }
+    }
+
+    /// Runs `body`. If it throws, the store has failed.
+    func attempt<Value>(_ call: String, _ body: () throws -> Value) throws(LogStoreError) -> Value {
+        do { return try body() } catch { throw fail(call, error) }
     }
 
     /// Marks the store as permanently failed, and returns the converted error.

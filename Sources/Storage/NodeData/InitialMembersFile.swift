@@ -26,12 +26,7 @@ package struct InitialMembersFile {
 
     /// Returns the members of each group, or of all; `nil` if there is no file.
     package func read() throws(StartError) -> [Membership]? {
-        let bytes: [UInt8]?
-        do {
-            bytes = try DurableFile.read(path, bytesMax: Self.bytesMax)
-        } catch {
-            throw .reason(.smallFile(error))
-        }
+        let bytes = try DurableFile.readAtStart(path, bytesMax: Self.bytesMax)
         guard let bytes else { return nil }
         guard let membership = Self.decode(bytes) else {
             throw startError(fileIs: "unreadable")

@@ -14,12 +14,7 @@ package struct PeersFile: Sendable {
 
     /// Reads the file; `nil` if there is none. `own` is this node's handshake.
     package func read(own: Hello) throws(StartError) -> KnownPeers? {
-        let bytes: [UInt8]?
-        do {
-            bytes = try DurableFile.read(path, bytesMax: Self.bytesMax)
-        } catch {
-            throw .reason(.smallFile(error))
-        }
+        let bytes = try DurableFile.readAtStart(path, bytesMax: Self.bytesMax)
         guard let bytes else { return nil }
         do {
             return try KnownPeers(encoded: bytes[...], own: own)

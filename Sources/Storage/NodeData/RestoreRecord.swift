@@ -116,12 +116,7 @@ package struct RestoreRecord: Hashable, Sendable {
     /// Reads the file of a directory; `nil` if there is none.
     package static func read(in directory: String) throws(StartError) -> RestoreRecord? {
         let path = path(in: directory)
-        let bytes: [UInt8]?
-        do {
-            bytes = try DurableFile.read(path, bytesMax: bytesMax)
-        } catch {
-            throw .reason(.smallFile(error))
-        }
+        let bytes = try DurableFile.readAtStart(path, bytesMax: bytesMax)
         guard let bytes else { return nil }
         guard let record = RestoreRecord(decoding: bytes) else {
             throw .reason(

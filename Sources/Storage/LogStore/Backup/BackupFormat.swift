@@ -109,11 +109,7 @@ extension ClusterID {
     /// Returns the cluster of a snapshot file, given its first bytes; `nil` if they contain no
     /// complete, valid header.
     package static func parse(snapshotPrefix: ArraySlice<UInt8>) -> ClusterID? {
-        do {
-            let start = Array(snapshotPrefix.prefix(SnapshotFormat.headerBytesMax))
-            return try SnapshotFormat.headerIfComplete(start)?.header.cluster
-        } catch {
-            return nil
-        }
+        let start = Array(snapshotPrefix.prefix(SnapshotFormat.headerBytesMax))
+        return try? SnapshotFormat.headerIfComplete(start)?.header.cluster
     }
 }

@@ -170,10 +170,8 @@ struct DataDirectory {
         }
     }
 
-    /// Creates the empty file for the database. SQLite would make it readable for others; the files
+    /// Creates the empty file for a database. SQLite would make it readable for others; the files
     /// that SQLite creates beside it take the mode of this one.
-    func makeDatabaseFile() throws(LogStoreError) { try Self.makeEmptyFile(databasePath) }
-
     static func makeEmptyFile(_ path: String) throws(LogStoreError) {
         let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw .systemError("open of \(path)") }

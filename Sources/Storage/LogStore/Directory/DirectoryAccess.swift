@@ -53,7 +53,7 @@ package struct DirectoryAccess {
         for name in Self.readNames { try require(path + "/" + name, R_OK) }
         for name in Self.writtenNames { try require(path + "/" + name, R_OK | W_OK) }
         try require(path + DataDirectory.snapshotsName, R_OK | W_OK | X_OK)
-        let files = snapshots(of: ClusterID(high: 0, low: 0), .none)
+        let files = SnapshotFiles(in: path, of: ClusterID(high: 0, low: 0), .none)
         // Opening the store reports a directory that cannot be listed.
         for name in (try? files.names()) ?? [] { try require(files.path(name), R_OK) }
     }
@@ -130,10 +130,6 @@ package struct DirectoryAccess {
 
     private func refusal(_ text: String) -> StartError { .reason(.refused(text)) }
 
-    private func snapshots(of cluster: ClusterID, _ keys: SealingKeys) -> SnapshotFiles {
-        SnapshotFiles(directory: path + DataDirectory.snapshotsName, cluster: cluster, keys: keys)
-    }
-
     /// Returns whether the directory has data, as opposed to being new. Throws if it is not the
     /// directory of this node, or if `keys` do not open the newest snapshots.
     package func hasData(
@@ -143,7 +139,7 @@ package struct DirectoryAccess {
     ) throws(LogStoreError) -> Bool {
         let expected = Identity(node: node, groupCount: groupCount)
         guard try DataDirectory.verifyIdentity(path, expected) != nil else { return false }
-        let files = snapshots(of: node.cluster, keys)
+        let files = SnapshotFiles(in: path, of: node.cluster, keys)
         // A startup repairs most other problems, and `holdfast verify` finds them.
         for name in ((try? files.names(groupCount: groupCount)) ?? []).compactMap(\.first) {
             do throws(LogStoreError) {
@@ -158,8 +154,7 @@ package struct DirectoryAccess {
     /// The last entry in each group's newest snapshot, by the names of the files.
     package var snapshotIndexes: [GroupID: LogIndex] {
         // Opening the store reports a directory that cannot be listed.
-        let names = (try? snapshots(of: ClusterID(high: 0, low: 0), .none).names()) ?? []
-        return Dictionary(names.map { ($0.group, $0.position.index) }, uniquingKeysWith: max)
+        (try? SnapshotFiles(in: path, of: ClusterID(high: 0, low: 0), .none).newest()) ?? [:]
     }
 
     /// Whether a process has the directory open. Asking takes the lock for a moment, so ask only if

@@ -82,18 +82,6 @@ package struct DirectoryCheck {
         return check.report
     }
 
-    private init(
-        path: String,
-        keys: SealingKeys,
-        progress: @escaping Progress,
-        load: @escaping SnapshotLoader
-    ) {
-        self.path = path
-        self.keys = keys
-        self.progress = progress
-        self.load = load
-    }
-
     private mutating func run() throws(LogStoreError) {
         guard let identity = try readIdentity() else { return }
         try readVotes(identity)
@@ -183,15 +171,14 @@ package struct DirectoryCheck {
     ) throws(LogStoreError) -> [RecoveredGroup]? {
         let database = path + DataDirectory.databaseName
         let sidecarPath = path + DataDirectory.sidecarName
-        var status = stat()
-        guard stat(database, &status) == 0 else {
+        guard let status = FileStatus(database) else {
             // The node set the journal aside at startup, and exited before creating a new one.
             if votes?.records.allSatisfy(\.isRepairing) == true { return nil }
             addFinding(.missingFile(database), .repaired)
             return nil
         }
         // SQLite would remove the write-ahead log beside an empty database.
-        guard status.st_size > 0 else {
+        guard status.size > 0 else {
             addFinding(.database(reason: "\(database) is empty"), .repaired)
             return nil
         }
@@ -208,7 +195,7 @@ package struct DirectoryCheck {
         }
         return try recordingDamage(.repaired) { check in
             let durable = try Sidecar.contents(of: sidecarPath).row
-            return try Journal.inspect(database) { try check.readGroups($0, durable, identity) }
+            return try check.readGroups(database, durable, identity)
         }
     }
 
@@ -227,23 +214,18 @@ package struct DirectoryCheck {
 
     /// Counts the journal's rows and entries in the report, and returns its groups.
     private mutating func readGroups(
-        _ journal: Journal,
+        _ database: String,
         _ durable: ChainMark,
         _ identity: Identity
     ) throws -> [RecoveredGroup] {
-        var journalReader = try JournalReader(
-            journal,
-            durable: durable,
-            identity: identity,
-            keys: keys
-        )
-        let progress = progress
-        try journalReader.readRows(progress: { progress("rows of the log", $0, $1) }) { row in
+        let (keys, progress) = (keys, progress)
+        let show = { progress("rows of the log", $0, $1) }
+        let groups = try JournalReader.inspect(database, durable, identity, keys, progress: show) {
+            row in
             report.rows += 1
             report.rowBytes += row.bytes
             report.keys.insert(row.key)
         }
-        let groups = try journalReader.groups()
         report.entries = groups.reduce(0) { $0 + $1.entries.count }
         return groups
     }
@@ -260,11 +242,7 @@ package struct DirectoryCheck {
         guard access(directory, F_OK) == 0 else {
             return addFinding(.missingFile(directory), .repaired)
         }
-        let files = SnapshotFiles(
-            directory: directory,
-            cluster: identity.node.cluster,
-            keys: keys
-        )
+        let files = SnapshotFiles(in: path, of: identity.node.cluster, keys)
         let names = try files.names(groupCount: identity.groupCount)
         let total = names.reduce(0) { $0 + $1.count }
         var done = 0

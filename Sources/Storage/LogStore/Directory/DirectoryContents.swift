@@ -30,11 +30,7 @@ package struct DirectoryContents {
                 groups[index].hardState.isRepairing =
                     groups[index].hardState.isRepairing || record.isRepairing
             }
-            let files = SnapshotFiles(
-                directory: path + DataDirectory.snapshotsName,
-                cluster: identity.node.cluster,
-                keys: keys
-            )
+            let files = SnapshotFiles(in: path, of: identity.node.cluster, keys)
             for (index, names) in try files.names(groupCount: identity.groupCount).enumerated() {
                 let base = groups[index].base.index
                 let found = try files.firstUsable(of: names, from: base, load)
@@ -86,15 +82,8 @@ package struct DirectoryContents {
         guard access(database, F_OK) == 0 else {
             throw LogStoreError.damage(.missingFile(database))
         }
-        return try Journal.inspect(database) { journal in
-            var journalReader = try JournalReader(
-                journal,
-                durable: durable,
-                identity: identity,
-                keys: keys
-            )
-            try journalReader.readRows(progress: progress) { _ in }
-            return try journalReader.groups()
+        return try JournalReader.inspect(database, durable, identity, keys, progress: progress) {
+            _ in
         }
     }
 }

@@ -30,17 +30,13 @@ package struct UnusedDirectory {
             identity.node.cluster == cluster, isRetired(identity.node.node),
             !LogStore.hasSetAsideJournal(in: path),
             // This comes first, to spare reading a large directory.
-            (try? Self.snapshots(in: path, cluster).names())?.allSatisfy({ $0.position == .origin })
-                == true,
+            let names = try? SnapshotFiles(in: path, of: cluster, .none).names(),
+            names.allSatisfy({ $0.position == .origin }),
             // A first startup that failed may have written only some of the snapshots, or none.
             (try? DirectoryContents.isLogUnused(path, identity, keys: keys)) == true
         else { return nil }
         self.path = path
         self.identity = identity
-    }
-
-    private static func snapshots(in path: String, _ cluster: ClusterID) -> SnapshotFiles {
-        SnapshotFiles(directory: path + DataDirectory.snapshotsName, cluster: cluster, keys: .none)
     }
 
     /// Removes the node's files. The identity goes last: what a crash leaves is still refused.
@@ -49,7 +45,7 @@ package struct UnusedDirectory {
         defer { DataDirectory.unlock(lock) }
         guard try DataDirectory.identity(in: path) == identity else { return }
         let snapshots = path + DataDirectory.snapshotsName
-        let files = Self.snapshots(in: path, identity.node.cluster)
+        let files = SnapshotFiles(in: path, of: identity.node.cluster, .none)
         try files.removeUnfinished()
         for name in try files.names() { try removeFile(files.path(name)) }
         guard rmdir(snapshots) == 0 else { throw .systemError("removal of \(snapshots)") }

@@ -59,9 +59,9 @@ struct VoteFile {
     init(path: String, groupCount: Int) throws(LogStoreError) {
         self.path = path
         file = open(path, O_RDWR | O_CLOEXEC)
-        guard file >= 0 else { throw Self.openError(path) }
+        guard file >= 0 else { throw .failedOpen(of: path) }
         do throws(LogStoreError) {
-            (writes, records) = try Self.newest(of: Self.read(file, groupCount))
+            (writes, records) = try Self.newest(in: file, groupCount)
             try writeCopies()
         } catch {
             Glibc.close(file)
@@ -78,13 +78,9 @@ struct VoteFile {
         groupCount: Int
     ) throws(LogStoreError) -> Contents {
         let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw openError(path) }
+        guard file >= 0 else { throw .failedOpen(of: path) }
         defer { Glibc.close(file) }
-        return try newest(of: read(file, groupCount))
-    }
-
-    private static func openError(_ path: String) -> LogStoreError {
-        errno == ENOENT ? .damage(.missingFile(path)) : .systemError("open of \(path)")
+        return try newest(in: file, groupCount)
     }
 
     /// Creates the file, or replaces an outdated or unreadable one, as if it had been written
@@ -176,16 +172,10 @@ struct VoteFile {
 
     // MARK: Reading
 
-    /// Reads both copies; `nil` for one that is incomplete or unreadable.
-    private static func read(
-        _ file: CInt,
-        _ groupCount: Int
-    ) -> [Contents?] {
-        [read(file, groupCount, copy: 0), read(file, groupCount, copy: 1)]
-    }
-
-    private static func newest(of copies: [Contents?]) throws(LogStoreError) -> Contents {
-        guard let newest = copies.compactMap(\.self).max(by: { $0.writes < $1.writes }) else {
+    /// Reads both copies, and returns the newest that is complete and readable.
+    private static func newest(in file: CInt, _ groupCount: Int) throws(LogStoreError) -> Contents {
+        let copies = (0..<2).compactMap { read(file, groupCount, copy: $0) }
+        guard let newest = copies.max(by: { $0.writes < $1.writes }) else {
             throw .damage(.votes)
         }
         return newest
@@ -202,11 +192,7 @@ struct VoteFile {
             pread(file, $0.baseAddress, $0.count, off_t(offset(ofCopy: copy, groupCount)))
         }
         guard count == size else { return nil }
-        do {
-            return try decode(bytes, groupCount)
-        } catch {
-            return nil
-        }
+        return try? decode(bytes, groupCount)
     }
 
     private static func decode(

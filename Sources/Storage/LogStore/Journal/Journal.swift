@@ -49,9 +49,7 @@ struct Journal {
     /// Throws if the database is empty but has a write-ahead log: SQLite would delete the log, and
     /// with it all readable data. An empty database without one may be new.
     static func requireDatabase(at path: String) throws(LogStoreError) {
-        var status = stat()
-        guard stat(path, &status) == 0, status.st_size == 0 else { return }
-        guard access(path + "-wal", F_OK) == 0 else { return }
+        guard FileStatus(path)?.size == 0, access(path + "-wal", F_OK) == 0 else { return }
         throw .damage(.database(reason: "\(path) is empty"))
     }
 
@@ -65,7 +63,7 @@ struct Journal {
         let wal = path + "-wal"
         let hadWAL = access(wal, F_OK) == 0
         // SQLite creates an empty write-ahead log if there is none.
-        defer { if !hadWAL, isEmpty(wal) { unlink(wal) } }
+        defer { if !hadWAL, FileStatus(wal)?.size == 0 { unlink(wal) } }
         let journal = try Journal(inspecting: location(of: path, hasWAL: hadWAL))
         let result = Result { try body(journal) }
         try journal.close()
@@ -86,11 +84,6 @@ struct Journal {
                 : URLQueryItem(name: "immutable", value: "1")
         ]
         return url.string ?? path
-    }
-
-    private static func isEmpty(_ path: String) -> Bool {
-        var status = stat()
-        return stat(path, &status) == 0 && status.st_size == 0
     }
 
     private init(inspecting path: String) throws {

@@ -47,6 +47,22 @@ struct JournalReader {
         recovery = Recovery(groupCount: identity.groupCount, start: start)
     }
 
+    /// Reads all rows of the database at `path` without changing it, and returns its groups.
+    static func inspect(
+        _ path: String,
+        _ durable: ChainMark,
+        _ identity: Identity,
+        _ keys: SealingKeys,
+        progress: ((_ rows: Int, _ of: Int) -> Void)?,
+        body: (DecodedRow) -> Void
+    ) throws -> [RecoveredGroup] {
+        try Journal.inspect(path) { journal in
+            var reader = try Self(journal, durable: durable, identity: identity, keys: keys)
+            try reader.readRows(progress: progress, body)
+            return try reader.groups()
+        }
+    }
+
     /// A row that was read.
     struct DecodedRow {
         var sequence: UInt64

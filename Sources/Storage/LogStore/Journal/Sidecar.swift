@@ -32,7 +32,7 @@ struct Sidecar {
     init(path: String, initially contents: Contents?) throws(LogStoreError) {
         let flags = O_RDWR | O_CLOEXEC | (contents == nil ? 0 : O_CREAT)
         file = open(path, flags, 0o600)
-        guard file >= 0 else { throw Self.openError(path) }
+        guard file >= 0 else { throw .failedOpen(of: path) }
         guard let contents else { return }
         do throws(LogStoreError) {
             try write(contents)
@@ -57,13 +57,9 @@ struct Sidecar {
     /// Reads the file, which need not be writable.
     static func contents(of path: String) throws(LogStoreError) -> Contents {
         let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw openError(path) }
+        guard file >= 0 else { throw .failedOpen(of: path) }
         defer { Glibc.close(file) }
         return try read(file)
-    }
-
-    private static func openError(_ path: String) -> LogStoreError {
-        errno == ENOENT ? .damage(.missingFile(path)) : .systemError("open of \(path)")
     }
 
     func read() throws(LogStoreError) -> Contents { try Self.read(file) }
@@ -98,6 +94,11 @@ extension LogStoreError {
     /// Creates an error from `errno` for a failed system call.
     package static func systemError(_ call: String) -> LogStoreError {
         .io(call: call, reason: String(cString: strerror(errno)))
+    }
+
+    /// Creates an error from `errno` for a file that must exist.
+    static func failedOpen(of path: String) -> LogStoreError {
+        errno == ENOENT ? .damage(.missingFile(path)) : .systemError("open of \(path)")
     }
 
     /// Creates an error for a write that returned `count` instead of the full length. A short write

@@ -52,7 +52,8 @@ extension SnapshotFiles {
 /// old file open can read it to the end. Used by one thread at a time.
 package final class SnapshotResealing {
     package let file: String
-    private var sections: SnapshotSections
+    private let source: ReadableFile
+    private var scanner: SnapshotScanner
     private let writer: SnapshotWriter
 
     init(
@@ -61,7 +62,8 @@ package final class SnapshotResealing {
         _ files: SnapshotFiles
     ) throws(LogStoreError) {
         self.file = file
-        sections = try reader.sectionIterator()
+        source = reader.file
+        scanner = try reader.scanner()
         writer = try files.writer(of: reader.group, at: reader.mark)
     }
 
@@ -71,7 +73,9 @@ package final class SnapshotResealing {
     /// Writes the next section. After the last one, replaces the old file durably and returns
     /// `true`.
     package func step() throws(LogStoreError) -> Bool {
-        if let section = try sections.next() {
+        let section: ArraySlice<UInt8>?
+        do { section = try scanner.next() } catch { throw error.damage(of: source) }
+        if let section {
             try writer.append(section)
             return false
         }

@@ -35,6 +35,11 @@ package struct SnapshotFiles: Sendable {
         self.keys = keys
     }
 
+    /// The snapshots of the data directory at `path`, which no store has open.
+    init(in path: String, of cluster: ClusterID, _ keys: SealingKeys) {
+        self.init(directory: path + DataDirectory.snapshotsName, cluster: cluster, keys: keys)
+    }
+
     // MARK: For callers
 
     /// Starts writing a snapshot of this node's own state.
@@ -114,8 +119,6 @@ package struct SnapshotFiles: Sendable {
     func names(of group: GroupID) throws(LogStoreError) -> [SnapshotName] {
         try names().filter { $0.group == group }.sorted { $0.isNewer(than: $1) }
     }
-
-    func isEmpty() throws(LogStoreError) -> Bool { try names().isEmpty }
 
     /// Returns the newest usable snapshot of a group, and the errors of the newer ones. `names` is
     /// sorted newest first. A snapshot is usable if `load` accepts it and it is not before `base`,

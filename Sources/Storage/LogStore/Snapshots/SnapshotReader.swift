@@ -9,7 +9,7 @@ package import Sealing
 package final class SnapshotReader: Sendable {
     package let group: GroupID
     package let mark: SnapshotMark
-    private let file: ReadableFile
+    let file: ReadableFile
     private let header: SnapshotHeader
     private let keys: SealingKeys
     /// The key with which the sections are sealed (encrypted). `nil`: unencrypted.
@@ -91,11 +91,10 @@ package final class SnapshotReader: Sendable {
         }
     }
 
-    /// Returns the sections one by one, for callers with other work in between. Throws the same
-    /// errors as `sections`, as does each step.
-    func sectionIterator() throws(LogStoreError) -> SnapshotSections {
+    /// Returns a scanner for the sections, for callers with other work in between.
+    func scanner() throws(LogStoreError) -> SnapshotScanner {
         do {
-            return SnapshotSections(of: file, try SnapshotScanner(file, keys))
+            return try SnapshotScanner(file, keys)
         } catch {
             throw error.damage(of: file)
         }
@@ -109,26 +108,6 @@ package final class SnapshotReader: Sendable {
     ) throws(LogStoreError) {
         do {
             try SnapshotScanner.scan(file, expected: header, keys, body)
-        } catch {
-            throw error.damage(of: file)
-        }
-    }
-}
-
-/// The sections of a snapshot, one by one.
-struct SnapshotSections {
-    private let file: ReadableFile
-    private var scanner: SnapshotScanner
-
-    fileprivate init(of file: ReadableFile, _ scanner: SnapshotScanner) {
-        self.file = file
-        self.scanner = scanner
-    }
-
-    /// Returns the next section; `nil` after the last one, if the whole file was valid.
-    mutating func next() throws(LogStoreError) -> ArraySlice<UInt8>? {
-        do {
-            return try scanner.next()
         } catch {
             throw error.damage(of: file)
         }

@@ -36,7 +36,4 @@ package struct SnapshotStreams {
     package mutating func close(_ follower: NodeID) {
         readers.removeAll { $0.follower == follower }
     }
-
-    /// Closes all snapshots when this node stops leading.
-    package mutating func closeAll() { readers = [] }
 }

@@ -197,19 +197,6 @@ package final class SnapshotThread: @unchecked Sendable {
         }
     }
 
-    /// Stores a chunk of a leader's snapshot; after the last one, reports `snapshotReceived` or
-    /// `snapshotDamaged`.
-    package func store(
-        _ chunk: ReceivedChunk,
-        of group: GroupID,
-        replacing bytes: Int,
-        for reactor: any GroupOwner
-    ) {
-        perform {
-            self.storeReceived(chunk, group, isLarge: bytes > Limits.smallStateBytes, reactor)
-        }
-    }
-
     private func enqueue(_ change: (inout State) -> Void) {
         let mustStart = state.withLockedValue { state in
             guard !state.isClosed else { return false }
@@ -480,25 +467,30 @@ package final class SnapshotThread: @unchecked Sendable {
 
     // MARK: Receiving
 
-    private func storeReceived(
+    /// Stores a chunk of a leader's snapshot; after the last one, reports `snapshotReceived` or
+    /// `snapshotDamaged`.
+    package func store(
         _ chunk: ReceivedChunk,
-        _ group: GroupID,
-        isLarge: Bool,
-        _ reactor: any GroupOwner
+        of group: GroupID,
+        replacing bytes: Int,
+        for reactor: any GroupOwner
     ) {
-        let previousKeys = intake.keys
-        let isComplete = intake.store(chunk, of: group, for: reactor)
-        // The snapshot's key must remain available until the whole file has been read.
-        if intake.keys != previousKeys { publishKeysInUse() }
-        guard isComplete else { return }
-        // An own snapshot of the old state would keep it in memory.
-        if isLarge, dropWrites(of: group) { reactor.snapshotAbandoned(of: group) }
-        intake.finish(chunk, of: group, freesOldState: isLarge, for: reactor)
-        // Notes the new file. The next sweep asks for the snapshots that are missing.
-        _ = upkeep.check()
-        // The sender may use other keys, or none.
-        mayNeedResealing = true
-        publishKeysInUse()
+        let isLarge = bytes > Limits.smallStateBytes
+        perform { [self] in
+            let previousKeys = intake.keys
+            let isComplete = intake.store(chunk, of: group, for: reactor)
+            // The snapshot's key must remain available until the whole file has been read.
+            if intake.keys != previousKeys { publishKeysInUse() }
+            guard isComplete else { return }
+            // An own snapshot of the old state would keep it in memory.
+            if isLarge, dropWrites(of: group) { reactor.snapshotAbandoned(of: group) }
+            intake.finish(chunk, of: group, freesOldState: isLarge, for: reactor)
+            // Notes the new file. The next sweep asks for the snapshots that are missing.
+            _ = upkeep.check()
+            // The sender may use other keys, or none.
+            mayNeedResealing = true
+            publishKeysInUse()
+        }
     }
 
     /// Returns whether the group had an unfinished snapshot.
