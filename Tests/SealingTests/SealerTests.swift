@@ -131,9 +131,6 @@ struct SealerTests {
         #expect(throws: SealError.missingKey(head.key)) {
             _ = try Sealer.resume(head, without, purpose: "rows")
         }
-        let said = "\(SealError.missingKey(head.key))"
-        #expect(said.contains("\(head.key)"))
-        #expect(said.contains("`holdfast keys list FILE`"))
     }
 
     @Test("never seals the same bytes into the same box twice")

@@ -56,12 +56,6 @@ struct ErrorOutput {
 
     /// Whether the byte can be part of hexadecimal digits, base64 of either alphabet, or a UUID.
     private static func isKeyCharacter(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "a")...UInt8(ascii: "z"),
-            UInt8(ascii: "A")...UInt8(ascii: "Z"), UInt8(ascii: "-"), UInt8(ascii: "_"),
-            UInt8(ascii: "+"), UInt8(ascii: "/"), UInt8(ascii: "="):
-            true
-        default: false
-        }
+        byte.isAlphanumeric || "-_+/=".utf8.contains(byte)
     }
 }

@@ -56,7 +56,7 @@ final class TestNode {
         let recovered = try recovery.open(directory, logger)
         let all: [any EventLoop] = [firstLoop ?? channel.embeddedEventLoop] + loops
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
-        (node, reactors) = recovered.makeReactors(
+        reactors = recovered.makeReactors(
             on: all,
             configuration,
             localNode,
@@ -64,6 +64,7 @@ final class TestNode {
             space,
             logger
         )
+        node = reactors[0].node
         for reactor in reactors {
             reactor.reactors = reactors
             reactor.view.isTogether = false

@@ -25,13 +25,8 @@ struct RemovalWatch {
     func run() async {
         var previouslyLeaderless: Set<Int> = []
         var previouslyRemoved: [GroupMembers] = []
-        while !Task.isCancelled {
-            do {
-                // No message notifies a node of its removal, so it polls the other nodes.
-                try await Task.sleep(for: Self.interval)
-            } catch {
-                return
-            }
+        // No message notifies a node of its removal, so it polls the other nodes.
+        while (try? await Task.sleep(for: Self.interval)) != nil {
             guard !context.users.access.stage.hasLeft else { continue }
             let groups = context.board.snapshot()
             let leaderless = Set(groups.indices.filter { isLeaderless(groups[$0]) })

@@ -95,17 +95,16 @@ package struct HoldfastNode: Service {
             recovery.checkMemory = memoryCheck(limit: configuration.limits.memoryBytesMax, logger)
             var recovered = try recovery.open(directory, logger)
             DeathReport(skips: recovery.skips(in: directory), logger: logger).run(on: &recovered)
-            return try await startServing(
+            space.faults.set(.applyRecord, recovered.replicas[0].onApply == nil)
+            let reactors = recovered.makeReactors(
+                on: Array(loops.makeIterator()),
                 configuration,
-                setup,
-                ports,
-                loops,
-                recovered,
+                localNode,
+                encryption,
                 space,
-                http,
-                manager,
                 logger
             )
+            return try await startServing(reactors, setup, ports, loops, http, manager)
         } catch {
             http.close()
             ports.close()
@@ -120,27 +119,16 @@ package struct HoldfastNode: Service {
 
     /// Runs step 5 of startup.
     private static func startServing(
-        _ configuration: ClusterConfiguration,
+        _ reactors: [Reactor],
         _ setup: SetupCheck,
         _ ports: Ports,
         _ loops: MultiThreadedEventLoopGroup,
-        _ recovered: RecoveredNode,
-        _ space: DiskSpace,
         _ http: HttpServer,
-        _ manager: ServiceManager,
-        _ logger: Logger
+        _ manager: ServiceManager
     ) async throws(StartError) -> HoldfastNode {
-        let (localNode, encryption) = (setup.node, setup.encryption)
-        space.faults.set(.applyRecord, recovered.replicas[0].onApply == nil)
-        let (context, reactors) = recovered.makeReactors(
-            on: Array(loops.makeIterator()),
-            configuration,
-            localNode,
-            encryption,
-            space,
-            logger
-        )
-        for reactor in reactors { reactor.loop.execute { reactor.start(with: reactors) } }
+        let context = reactors[0].node
+        let (localNode, encryption, logger) = (setup.node, setup.encryption, context.logger)
+        reactors.execute { $0.start(with: reactors) }
         // The first reactor publishes who may do what. This fails only if the loop has shut down.
         try? await reactors[0].loop.submit {}.get()
         let listeners = try await ports.listen(

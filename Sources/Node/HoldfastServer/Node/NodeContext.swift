@@ -5,6 +5,7 @@ import ClusterStatus
 import Commands
 import Fitness
 import Keyspace
+import LogStore
 import Logging
 import NIOConcurrencyHelpers
 import NodeBasics
@@ -76,22 +77,19 @@ final class NodeContext: Sendable {
     let logger: Logger
     let startedAt = MonotonicClock.now()
 
+    /// Starts the disk and snapshot threads.
     init(
-        configuration: ClusterConfiguration,
-        localNode: NodeConfiguration,
+        _ recovered: RecoveredNode,
+        _ configuration: ClusterConfiguration,
+        _ localNode: NodeConfiguration,
         reactorCount: Int,
-        hello: Hello,
-        admissions: PeerAdmissions,
-        rise: LevelRise,
-        bootstrap: BootstrapAgreement?,
-        foundersChecksum: UInt32 = 0,
-        keys: NodeKeys,
-        encryption: Encryption,
-        disk: DiskThread,
-        space: DiskSpace,
-        snapshots: SnapshotThread,
-        logger: Logger
+        _ encryption: Encryption,
+        _ space: DiskSpace,
+        _ logger: Logger
     ) {
+        let (store, keys) = (recovered.store, recovered.keys)
+        disk = DiskThread(store: store, space: space, keys: keys, logger: logger)
+        snapshots = SnapshotThread(files: store.snapshots, space: space, keys: keys, logger: logger)
         self.configuration = configuration
         currentLimits = NIOLockedValueBox(OpenFiles.process.fit(configuration.limits))
         self.localNode = localNode
@@ -111,16 +109,14 @@ final class NodeContext: Sendable {
         meters = (0..<reactorCount).map { _ in
             ReactorMeter(commandCount: CommandTable.names.count)
         }
-        initialHello = hello
-        self.admissions = admissions
-        self.rise = rise
-        self.bootstrap = bootstrap
-        self.foundersChecksum = foundersChecksum
+        initialHello = recovered.hello
+        admissions = recovered.admissions
+        rise = recovered.rise
+        bootstrap = recovered.bootstrap
+        foundersChecksum = recovered.foundersChecksum
         self.keys = keys
         self.encryption = encryption
-        self.disk = disk
         self.space = space
-        self.snapshots = snapshots
         self.logger = logger
         guesses = GuessWatch(.unknownIDs, reports: reports, logger: logger)
         denials = GuessWatch(.denials, reports: reports, logger: logger)

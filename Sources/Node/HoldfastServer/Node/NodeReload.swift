@@ -93,10 +93,7 @@ final class NodeReload: Sendable {
             )
             return false
         }
-        let old = latest.withLockedValue { latest in
-            defer { latest = new }
-            return latest
-        }
+        let old = latest.withLockedValue { exchange(&$0, with: new) }
         var changed = new.differences(from: old, for: context.localNode.name).filter(Self.isLive)
         // The lower of the two levels holds for the report.
         LogOutput.level = min(options.level(in: old), options.level(in: new))
@@ -140,7 +137,7 @@ final class NodeReload: Sendable {
 
     private func apply(_ limits: ServerLimits) {
         context.limits = limits
-        for reactor in reactors { reactor.loop.execute { reactor.apply(limits) } }
+        reactors.execute { $0.apply(limits) }
     }
 
     /// Reports the settings that differ from those at startup, and were not applied.

@@ -1,6 +1,7 @@
 // Reads the kernel's statistics about this process.
 
 import Glibc
+import TextFiles
 
 struct ProcessStatistics {
     var residentBytes = 0
@@ -41,12 +42,7 @@ struct ProcessStatistics {
 
     /// The numbers of /proc/self/statm, in bytes.
     static var memoryFigures: [Int] {
-        let file = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return [] }
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: 128)
-        let count = Glibc.read(file, &bytes, bytes.count)
-        let text = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
+        let text = FileText.systemLines("/proc/self/statm").first ?? ""
         let page = sysconf(Int32(_SC_PAGESIZE))
         return text.split(separator: " ").compactMap { Int($0) }.map { $0 * page }
     }

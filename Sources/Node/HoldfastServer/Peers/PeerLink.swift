@@ -237,7 +237,7 @@ final class PeerLink: TurnTaker {
         if !isUnreachable {
             let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
             let reason = (cause as? IOError).map { String(cString: strerror($0.errnoCode)) }
-            log(.warning, "cannot reach peer; retrying", ["reason": "\(reason ?? "\(cause)")"])
+            log(.warning, "cannot reach peer; retrying", reason: reason ?? "\(cause)")
         }
         if useNextAddress() { return connect() }
         isUnreachable = true
@@ -258,20 +258,12 @@ final class PeerLink: TurnTaker {
         return true
     }
 
-    private func log(
-        _ level: Logger.Level,
-        _ message: Logger.Message,
-        _ extraMetadata: Logger.Metadata
-    ) {
-        reactor.node.logger.log(
-            level: level,
-            message,
-            metadata: metadata.merging(extraMetadata) { $1 }
-        )
-    }
-
-    private var metadata: Logger.Metadata {
-        ["peer": "\(peer.name)", "address": "\(peer.host):\(peer.peerPort)"]
+    private func log(_ level: Logger.Level, _ message: Logger.Message, reason: String? = nil) {
+        var metadata: Logger.Metadata = [
+            "peer": "\(peer.name)", "address": "\(peer.host):\(peer.peerPort)",
+        ]
+        metadata["reason"] = reason.map { "\($0)" }
+        reactor.node.logger.log(level: level, message, metadata: metadata)
     }
 
     private func opened(_ channel: any Channel) {
@@ -284,7 +276,7 @@ final class PeerLink: TurnTaker {
         _ = channel.setOption(.writeBufferWaterMark, value: .init(low: limit, high: limit))
         state = .open(channel)
         (openedAt, traffic) = (reactor.ticks, Traffic())
-        if isUnreachable { log(.notice, "peer reached", [:]) }
+        if isUnreachable { log(.notice, "peer reached") }
         isUnreachable = false
         reactor.peers.reached(peer)
         discardUnsent()
@@ -316,11 +308,7 @@ final class PeerLink: TurnTaker {
         // The peer's old address may now belong to another node.
         if isRefusal { _ = useNextAddress() }
         if refusals == Self.refusalsToReport {
-            log(
-                .error,
-                "the peer seems to refuse this node; see the peer's log for the reason",
-                [:]
-            )
+            log(.error, "the peer seems to refuse this node; see the peer's log for the reason")
         }
     }
 

@@ -88,7 +88,7 @@ final class PeerTable {
     /// Notes that a link has connected to a node at this address.
     func reached(_ peer: NodeConfiguration) {
         guard node.members.reached(peer) == .changed else { return }
-        for other in reactor.reactors { other.loop.execute { other.peers.membersChanged() } }
+        reactor.reactors.execute { $0.peers.membersChanged() }
     }
 
     /// Returns the address of a node; `nil` if neither a group nor the configuration contains it.

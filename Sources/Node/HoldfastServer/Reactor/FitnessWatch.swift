@@ -30,11 +30,7 @@ struct FitnessWatch {
         judgement = new
     }
 
-    private func milliseconds(_ clock: clockid_t) -> Int {
-        var time = timespec()
-        clock_gettime(clock, &time)
-        return time.tv_sec * 1_000 + time.tv_nsec / 1_000_000
-    }
+    private func milliseconds(_ clock: clockid_t) -> Int { readMicroseconds(of: clock) / 1_000 }
 
     private func log(_ new: Judgement, _ node: NodeContext) {
         if let cause = new.sendsClientsAway, judgement.sendsClientsAway == nil {

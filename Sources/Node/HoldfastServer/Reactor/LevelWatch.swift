@@ -27,11 +27,9 @@ struct LevelWatch {
         // After one group has risen, the way back is closed, and the others follow.
         let level = node.admissions.level
         let isDue = level == .latest || level >= .floor && advance(node, to: now)
-        for other in reactor.reactors {
-            other.loop.execute {
-                other.view.level = max(.floor, level)
-                for case let group? in other.core.groups { group.replica.isRiseDue = isDue }
-            }
+        reactor.reactors.execute { other in
+            other.view.level = max(.floor, level)
+            for case let group? in other.core.groups { group.replica.isRiseDue = isDue }
         }
     }
 

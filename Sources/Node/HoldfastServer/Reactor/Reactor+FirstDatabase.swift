@@ -28,12 +28,10 @@ extension Reactor {
                 metadata: ["database-0": "\(isTogether ? "together" : "spread")"]
             )
         }
-        for other in reactors {
-            other.loop.execute {
-                other.view.isTogether = isTogether
-                for connection in other.connections.values {
-                    connection.serveLater()
-                }
+        reactors.execute { other in
+            other.view.isTogether = isTogether
+            for connection in other.connections.values {
+                connection.serveLater()
             }
         }
     }

@@ -39,17 +39,15 @@ extension Reactor {
         let now = MonotonicClock.now()
         node.admissions.received(notice)
         let update = node.members.announced(notice.ports, by: notice.from)
-        for other in reactors {
-            other.loop.execute {
-                if update == .changed { other.peers.membersChanged() }
-                other.core.peer(notice.from)?.isLowOnSpace = notice.isLowOnSpace
-                other.core.peer(notice.from)?.isMemoryFull = notice.isMemoryFull
-                other.core.record(applicationBytes: notice.applicationBytes, of: notice.from)
-                other.core.peer(notice.from)?.markAlive(at: other.ticks)
-                other.core.receive(time, from: notice.from, at: now)
-                for lead in notice.leads {
-                    other.core.groups[Int(lead.group.rawValue)]?.excludedAt = lead.excludedAt
-                }
+        reactors.execute { other in
+            if update == .changed { other.peers.membersChanged() }
+            other.core.peer(notice.from)?.isLowOnSpace = notice.isLowOnSpace
+            other.core.peer(notice.from)?.isMemoryFull = notice.isMemoryFull
+            other.core.record(applicationBytes: notice.applicationBytes, of: notice.from)
+            other.core.peer(notice.from)?.markAlive(at: other.ticks)
+            other.core.receive(time, from: notice.from, at: now)
+            for lead in notice.leads {
+                other.core.groups[Int(lead.group.rawValue)]?.excludedAt = lead.excludedAt
             }
         }
         record(leads: notice.leads, of: notice.from)
@@ -73,13 +71,11 @@ extension Reactor {
         // At shutdown, connections close after the other loops have ended.
         guard !core.isStopped else { return }
         let admissions = node.admissions
-        for other in reactors {
-            other.loop.execute {
-                other.peers[peer]?.version = admissions.version(of: peer)
-                let level = admissions.level(of: peer)
-                for case let group? in other.core.groups { group.replica.setLevel(level, of: peer) }
-                other.peers.checkDeath(of: peer)
-            }
+        reactors.execute { other in
+            other.peers[peer]?.version = admissions.version(of: peer)
+            let level = admissions.level(of: peer)
+            for case let group? in other.core.groups { group.replica.setLevel(level, of: peer) }
+            other.peers.checkDeath(of: peer)
         }
     }
 
@@ -112,9 +108,7 @@ extension Reactor {
                 self.node.logger.notice(
                     "all nodes are connected and agree that the cluster is new: it starts"
                 )
-                for other in self.reactors {
-                    other.loop.execute { other.core.isBootstrapping = false }
-                }
+                self.reactors.execute { $0.core.isBootstrapping = false }
             }
         }
     }
@@ -153,7 +147,7 @@ extension Reactor {
         }
         guard update == .changed else { return }
         if membership[node.id] != nil { node.admissions.setJoining(false) }
-        for reactor in reactors { reactor.loop.execute { reactor.peers.membersChanged() } }
+        reactors.execute { $0.peers.membersChanged() }
     }
 
     /// Reports this node's removal from a group once the entry is applied. Until it is committed,

@@ -31,7 +31,7 @@ extension Reactor {
     /// Notes the placed groups that a peer leads: none if it is silent, or its link has broken.
     func record(leads: [Notice.Lead], of peer: NodeID) {
         guard node.board.record(leads, of: peer), !core.isStopped else { return }
-        for other in reactors { other.loop.execute { other.applyHints() } }
+        reactors.execute { $0.applyHints() }
     }
 
     private func applyHints() {

@@ -176,6 +176,11 @@ final class Reactor: @unchecked Sendable {
 }
 
 extension [Reactor] {
+    /// Lets each reactor run `body` on its own loop, later.
+    func execute(_ body: @escaping @Sendable (Reactor) -> Void) {
+        for reactor in self { reactor.loop.execute { body(reactor) } }
+    }
+
     /// Returns the reactor of a loop; the first for any other loop.
     func owner(of loop: any EventLoop) -> Reactor { first { $0.loop === loop } ?? self[0] }
 }

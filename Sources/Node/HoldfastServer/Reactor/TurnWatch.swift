@@ -2,6 +2,7 @@
 // processor time, and as counted `Steps`, which no other load on the host can raise.
 
 import Glibc
+import NodeBasics
 import RaftCore
 
 struct TurnWatch {
@@ -20,9 +21,7 @@ struct TurnWatch {
         longest.steps = max(longest.steps, steps &- (usedSteps ?? steps))
         usedSteps = steps
         if now.microseconds(since: lastReading) >= Self.intervalMicroseconds {
-            var time = timespec()
-            clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-            let used = UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1_000
+            let used = UInt64(readMicroseconds(of: CLOCK_THREAD_CPUTIME_ID))
             let turn = used - min(used, usedMicroseconds ?? used)
             longest.microseconds = max(longest.microseconds, turn)
             (lastReading, usedMicroseconds) = (now, used)

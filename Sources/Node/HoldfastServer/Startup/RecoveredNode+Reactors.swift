@@ -1,7 +1,6 @@
 // Creates the running parts from the recovered data: one context for the node, and the reactors.
 
 import ClusterConfig
-import LogStore
 import Logging
 import NIOCore
 import NodeStorage
@@ -19,33 +18,20 @@ extension RecoveredNode {
         _ encryption: Encryption,
         _ space: DiskSpace,
         _ logger: Logger
-    ) -> (node: NodeContext, reactors: [Reactor]) {
+    ) -> [Reactor] {
         precondition(!loops.isEmpty, "groups need a reactor")
         let node = NodeContext(
-            configuration: configuration,
-            localNode: localNode,
+            self,
+            configuration,
+            localNode,
             reactorCount: loops.count,
-            hello: hello,
-            admissions: admissions,
-            rise: rise,
-            bootstrap: bootstrap,
-            foundersChecksum: foundersChecksum,
-            keys: keys,
-            encryption: encryption,
-            disk: DiskThread(store: store, space: space, keys: keys, logger: logger),
-            space: space,
-            snapshots: SnapshotThread(
-                files: store.snapshots,
-                space: space,
-                keys: keys,
-                logger: logger
-            ),
-            logger: logger
+            encryption,
+            space,
+            logger
         )
         node.users.start(with: replicas[0].loggedUsers(), at: replicas[0].raft.log.last.index)
-        let reactors = loops.enumerated().map { index, loop in
+        return loops.enumerated().map { index, loop in
             Reactor(index: index, loop: loop, node: node, replicas: replicas)
         }
-        return (node, reactors)
     }
 }

@@ -64,10 +64,8 @@ package final class ServiceManager: Sendable {
 
     /// Announces a reload, which `ready` ends.
     func reloading() {
-        var time = timespec()
         // systemd compares the time with that of its signal, on this clock.
-        clock_gettime(CLOCK_MONOTONIC, &time)
-        let microseconds = time.tv_sec * 1_000_000 + time.tv_nsec / 1_000
+        let microseconds = readMicroseconds(of: CLOCK_MONOTONIC)
         send(["RELOADING=1", "MONOTONIC_USEC=\(microseconds)"])
     }
 

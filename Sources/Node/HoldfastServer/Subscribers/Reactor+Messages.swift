@@ -98,19 +98,17 @@ extension Reactor {
     /// Closes the subscribers of one application, or of all, who would otherwise miss messages.
     func closeSubscribers(_ reason: String, of application: ApplicationID? = nil) {
         guard hasSubscribers else { return }
-        for other in reactors {
-            other.loop.execute {
-                let open = other.connections.values.filter {
-                    $0.subscriptions.count > 0 && $0.isOpen
-                        && (application == nil || $0.state.application == application)
-                }
-                guard !open.isEmpty else { return }
-                other.node.logger.warning(
-                    "closed all subscribers, which would miss messages",
-                    metadata: ["reason": "\(reason)"]
-                )
-                for connection in open { connection.close() }
+        reactors.execute { other in
+            let open = other.connections.values.filter {
+                $0.subscriptions.count > 0 && $0.isOpen
+                    && (application == nil || $0.state.application == application)
             }
+            guard !open.isEmpty else { return }
+            other.node.logger.warning(
+                "closed all subscribers, which would miss messages",
+                metadata: ["reason": "\(reason)"]
+            )
+            for connection in open { connection.close() }
         }
     }
 }

@@ -68,8 +68,7 @@ final class EventReports: Sendable {
     /// Returns the unsent report and a report of the newer events, unless they are empty. They stay
     /// separate, because together they may have too many events for one report.
     func takeRemaining(of node: String) -> [[SessionEvent]] {
-        let older = unsent.withLockedValue { $0 }
-        unsent.withLockedValue { $0 = [] }
+        let older = unsent.withLockedValue { exchange(&$0, with: []) }
         return [older, take(of: node)].filter { !$0.isEmpty }
     }
 }

@@ -30,13 +30,11 @@ extension Reactor {
         publishFirstDatabase(of: group, isCurrent: access.stage != .starting)
         guard haveUsersChanged || haveApplicationsChanged || access != old else { return }
         logSecurityWarnings(for: access, after: old)
-        for other in reactors {
-            other.loop.execute {
-                other.copyAccess()
-                for case let group? in other.core.groups { other.core.countQuotas(of: group) }
-                for connection in other.connections.values {
-                    Authentication(connection).usersChanged()
-                }
+        reactors.execute { other in
+            other.copyAccess()
+            for case let group? in other.core.groups { other.core.countQuotas(of: group) }
+            for connection in other.connections.values {
+                Authentication(connection).usersChanged()
             }
         }
     }

@@ -33,31 +33,21 @@ struct UserWatch {
         }
     }
 
-    private struct LeaderLogState {
-        var term: UInt64
-        var commit: UInt64
-        var last: UInt64
-    }
-
-    private func fetchLeaderLogState() async -> LeaderLogState? {
+    private func fetchLeaderLogState() async -> (term: UInt64, commit: UInt64, last: UInt64)? {
         guard let status = context.board.snapshot().first, let leader = status.leader else {
             return nil
         }
         // Use the local state if this node leads: it might be unable to reach itself at the address
         // that others use.
         if status.role == .leader {
-            return LeaderLogState(
-                term: status.term.rawValue,
-                commit: status.commit.rawValue,
-                last: status.last.index.rawValue
-            )
+            return (status.term.rawValue, status.commit.rawValue, status.last.index.rawValue)
         }
         let arguments = ["HOLDFAST", "MEMBERS", "LIST"]
         guard let node = context.members.node(leader),
             let reply = try? await NodeProbe.send(node, arguments, using: context.encryption),
             let group = GroupMembers.all(reply)?.first, group.isLedHere
         else { return nil }
-        return LeaderLogState(term: group.term, commit: group.commit, last: group.last)
+        return (group.term, group.commit, group.last)
     }
 
     /// Waits until the entry is applied here. Returns `false` if the task is cancelled.

@@ -17,7 +17,6 @@ import RaftCore
 /// pipeline.
 final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
-    typealias InboundOut = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     private static let tlsHandshakeRecordType: UInt8 = 0x16
