@@ -133,7 +133,7 @@ import Testing
             }
             let client = HoldfastClient(configuration: configuration([seed]), logger: quiet)
             // If the slot map does not arrive in time, the next call requests it again.
-            repeat { _ = try await client.text("k") } while !client.router.hasMap
+            repeat { _ = try await client.text("k") } while client.leaders.isEmpty
             try await seed.stop()
             for key in ["a", "b", "c", "d"] {
                 let value = try await client.text(key)
@@ -223,7 +223,7 @@ private struct FixedResolver: Resolver, Sendable {
 extension Router {
     /// Returns once the slot map was fetched.
     func mapped() async {
-        await until { self.hasMap }
+        await until { !self.leaders.isEmpty }
     }
 }
 

@@ -81,11 +81,6 @@ extension HoldfastClient {
 }
 
 extension HoldfastClient.Configuration {
-    /// Traps if a value is outside its documented range.
-    func check() {
-        if let validationError { preconditionFailure(validationError) }
-    }
-
     /// The duration settings.
     static var durationSettings: [(name: String, path: WritableKeyPath<Self, Duration>)] {
         [

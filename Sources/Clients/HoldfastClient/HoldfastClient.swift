@@ -98,7 +98,7 @@ public final class HoldfastClient: Service, Sendable {
         inMemoryHandler: InMemoryHandler?
     ) {
         self.inMemoryHandler = inMemoryHandler
-        configuration.check()
+        if let problem = configuration.validationError { preconditionFailure(problem) }
         self.configuration = configuration
         let group = eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton
         loop = group.next()
@@ -197,7 +197,9 @@ public final class HoldfastClient: Service, Sendable {
             lifecycle.calls += 1
             return true
         }
-        guard isOpen else { throw .shutDown }
+        guard isOpen else {
+            throw HoldfastError(.shutdown, outcome: .notDone, message: "the client is shut down")
+        }
     }
 
     /// Ends a call that `beginCall` registered.
@@ -207,11 +209,5 @@ public final class HoldfastClient: Service, Sendable {
             return lifecycle.calls == 0 ? lifecycle.drained : nil
         }
         drained?.succeed()
-    }
-}
-
-extension HoldfastError {
-    static var shutDown: HoldfastError {
-        HoldfastError(.shutdown, outcome: .notDone, message: "the client is shut down")
     }
 }

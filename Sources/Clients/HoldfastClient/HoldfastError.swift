@@ -9,37 +9,31 @@
 public struct HoldfastError: Error, Hashable, Sendable {
     /// What happened. Later versions may add codes, so a `switch` over them needs a `default`.
     public struct Code: Hashable, Sendable, CustomStringConvertible {
-        private enum Name: String {
-            case refused, outcomeUnknown, deadlineExceeded, cancelled, shutdown
-            case protocolViolation, invalidArgument, undecodable, tlsFailed
-        }
-
-        private var name: Name
-        private init(_ name: Name) { self.name = name }
+        private let name: String
 
         /// The cluster understood the call and refused it; see ``HoldfastError/refusal``.
-        public static let refused = Code(.refused)
+        public static let refused = Code(name: "refused")
         /// The connection was lost, or the leader changed, after the call was sent. The call may
         /// have taken effect, and it is not safe to retry automatically.
-        public static let outcomeUnknown = Code(.outcomeUnknown)
+        public static let outcomeUnknown = Code(name: "outcomeUnknown")
         /// The call's deadline passed. ``HoldfastError/message`` describes the last failure.
-        public static let deadlineExceeded = Code(.deadlineExceeded)
+        public static let deadlineExceeded = Code(name: "deadlineExceeded")
         /// The calling task was cancelled.
-        public static let cancelled = Code(.cancelled)
+        public static let cancelled = Code(name: "cancelled")
         /// The client is shut down, or about to be.
-        public static let shutdown = Code(.shutdown)
+        public static let shutdown = Code(name: "shutdown")
         /// The client cannot read the server's reply.
-        public static let protocolViolation = Code(.protocolViolation)
+        public static let protocolViolation = Code(name: "protocolViolation")
         /// An argument is outside its documented range. The call changed nothing.
-        public static let invalidArgument = Code(.invalidArgument)
+        public static let invalidArgument = Code(name: "invalidArgument")
         /// The session's fields do not decode to the requested type.
-        public static let undecodable = Code(.undecodable)
+        public static let undecodable = Code(name: "undecodable")
         /// No node can be reached, because their certificates fail verification or the client's TLS
         /// settings do not fit. ``HoldfastError/message`` names the cause.
-        public static let tlsFailed = Code(.tlsFailed)
+        public static let tlsFailed = Code(name: "tlsFailed")
 
         /// The code's name.
-        public var description: String { name.rawValue }
+        public var description: String { name }
     }
 
     /// Whether a call took effect.

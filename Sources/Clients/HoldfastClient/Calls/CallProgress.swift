@@ -57,11 +57,18 @@ struct CallProgress {
         guard case .error(let text) = reply else { return .finish(reply) }
         switch ServerError(text, answeredBy: address) {
         case .moved(_, let leader):
-            return followRedirection(to: leader, by: address, text: text, now: now, jitter: jitter)
+            // Follows at once, or backs off if the nodes redirect in a loop.
+            redirections += 1
+            guard redirections <= Limits.redirectionsMax, leader != address else {
+                return retry(avoiding: nil, text, now: now, jitter: jitter)
+            }
+            guard now < deadline else { return .fail(deadlineExceeded(text)) }
+            return .retry(Retry(target: leader, avoided: nil, pause: .zero))
         case .notDone:
             return retry(avoiding: address, text, now: now, jitter: jitter)
         case .overloaded:
-            return retry(avoiding: nil, text, now: now, jitter: jitter, atLeast: .overloaded)
+            let floor = TimeAmount(Limits.backoffOverloaded)
+            return retry(avoiding: nil, text, now: now, jitter: jitter, atLeast: floor)
         case .unknown:
             return handleUnknownOutcome(avoiding: address, text, now: now, jitter: jitter)
         case .refused(let refusal, let message):
@@ -117,22 +124,6 @@ struct CallProgress {
 
     // MARK: Decisions
 
-    /// Follows a MOVED reply at once, or backs off if the nodes redirect in a loop.
-    private mutating func followRedirection(
-        to leader: NodeAddress,
-        by address: NodeAddress,
-        text: String,
-        now: NIODeadline,
-        jitter: Int
-    ) -> Action {
-        redirections += 1
-        guard redirections <= Limits.redirectionsMax, leader != address else {
-            return retry(avoiding: nil, text, now: now, jitter: jitter)
-        }
-        guard now < deadline else { return .fail(deadlineExceeded(text)) }
-        return .retry(Retry(target: leader, avoided: nil, pause: .zero))
-    }
-
     /// Handles an attempt that may have been executed: retries only if that is safe.
     private mutating func handleUnknownOutcome(
         avoiding address: NodeAddress,
@@ -176,8 +167,4 @@ enum Backoff {
         let unjittered = min(first << Int64(min(failures - 1, 16)), maximum)
         return .nanoseconds(unjittered - unjittered / 2 * Int64(jitter) / 1_024)
     }
-}
-
-extension TimeAmount {
-    fileprivate static var overloaded: TimeAmount { TimeAmount(Limits.backoffOverloaded) }
 }

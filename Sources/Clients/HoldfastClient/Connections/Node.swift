@@ -243,24 +243,25 @@ final class Node: Sendable {
     /// Closes the pool of a node that has left the slot map. Accepts no more requests, and closes
     /// each connection once its pending requests have ended.
     func retire() {
-        state.withLockedValue { $0.isClosed = true }
-        for connection in connections { connection.retire() }
+        for connection in markClosed() { connection.retire() }
     }
 
     /// Starts closing all connections and returns immediately.
     func close() {
-        state.withLockedValue { $0.isClosed = true }
-        for connection in connections { connection.close("the client was deallocated") }
+        for connection in markClosed() { connection.close("the client was deallocated") }
     }
 
     /// Closes all connections permanently.
     func shutDown() async {
-        state.withLockedValue { $0.isClosed = true }
-        for connection in connections { await connection.closeAndWait("the client shut down") }
+        for connection in markClosed() { await connection.closeAndWait("the client shut down") }
     }
 
-    private var connections: [Connection] {
-        state.withLockedValue { $0.connections.compactMap { $0 } }
+    /// Prevents new connections, and returns the existing ones.
+    private func markClosed() -> [Connection] {
+        state.withLockedValue { state in
+            state.isClosed = true
+            return state.connections.compactMap { $0 }
+        }
     }
 }
 

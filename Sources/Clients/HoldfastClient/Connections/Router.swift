@@ -102,9 +102,6 @@ final class Router: Sendable {
     /// Whether a node refuses this client. Each further attempt counts as a denial on that node.
     private var isRefused: Bool { admissions.contains { $0.refusal != nil } }
 
-    /// Whether a map was fetched or a redirection learned.
-    var hasMap: Bool { state.withLockedValue { !$0.map.nodes.isEmpty } }
-
     /// The nodes of the slot map.
     var leaders: [NodeAddress] { state.withLockedValue { $0.map.nodes } }
 
@@ -197,13 +194,8 @@ final class Router: Sendable {
 
     /// Waits between retries or polls. Returns `false` if the task was cancelled meanwhile.
     static func sleepUnlessCancelled(for duration: Duration) async -> Bool {
-        do {
-            // Retries and polls pause here, so that they do not flood the cluster.
-            try await Task.sleep(for: duration)
-            return true
-        } catch {
-            return false
-        }
+        // Retries and polls pause here, so that they do not flood the cluster.
+        (try? await Task.sleep(for: duration)) != nil
     }
 
     /// Asks the nodes in turn until one returns a map; if none does, the old map stays.

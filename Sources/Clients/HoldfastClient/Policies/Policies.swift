@@ -29,9 +29,8 @@ public struct Policies: Sendable {
         // All attempts use the same revision, so a delayed attempt cannot undo a later update.
         let revision = min(existing?.revision ?? 0, .max - 1) + 1
         arguments.addOption("REVISION", String(revision))
-        guard case .status = try await send(arguments, .idempotent, try budget.remaining()) else {
-            throw .malformedReply("HOLDFAST POLICY SET")
-        }
+        let reply = try await client.sessions.send(arguments, nil, .idempotent, budget.remaining())
+        guard case .status = reply else { throw .malformedReply("HOLDFAST POLICY SET") }
     }
 
     /// Permanently ends all existing sessions that use the given policy.
@@ -52,9 +51,8 @@ public struct Policies: Sendable {
         var arguments = Arguments("HOLDFAST", "POLICY", "END", name, "REQ", Sessions.requestID())
         arguments.addOption("REASON", reason)
         arguments.addOption("BY", actor)
-        guard case .status = try await send(arguments, .idempotent, deadline) else {
-            throw .malformedReply("HOLDFAST POLICY END")
-        }
+        let reply = try await client.sessions.send(arguments, nil, .idempotent, deadline)
+        guard case .status = reply else { throw .malformedReply("HOLDFAST POLICY END") }
     }
 
     /// Lists the policies that were set.
@@ -63,17 +61,10 @@ public struct Policies: Sendable {
     /// - Returns: The policies by name, each with the number of shard groups that have it.
     /// - Throws: ``HoldfastError``.
     public func list(deadline: Duration? = nil) async throws(HoldfastError) -> [ListedPolicy] {
-        let reply = try await send(Arguments("HOLDFAST", "POLICY", "LIST"), .read, deadline)
+        let arguments = Arguments("HOLDFAST", "POLICY", "LIST")
+        let reply = try await client.sessions.send(arguments, nil, .read, deadline)
         guard case .array(let items) = reply else { throw .malformedReply("HOLDFAST POLICY LIST") }
         return try items.map { item throws(HoldfastError) in try ListedPolicy(item) }
-    }
-
-    private func send(
-        _ arguments: Arguments,
-        _ effect: CallEffect,
-        _ deadline: Duration?
-    ) async throws(HoldfastError) -> RESPValue {
-        try await client.command(arguments.list, slot: nil, effect: effect, deadline: deadline)
     }
 }
 

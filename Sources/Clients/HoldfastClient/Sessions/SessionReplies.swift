@@ -22,17 +22,18 @@ struct ReplyMap {
 
     func has(_ name: String) -> Bool { entries[name] != nil }
 
-    func text(_ name: String) throws(HoldfastError) -> String {
-        guard let text = entries[name]?.text else { throw .malformedReply("\(command): \(name)") }
-        return text
-    }
-
-    func number(_ name: String) throws(HoldfastError) -> Int64 {
-        guard let number = entries[name]?.number else {
+    private func value<Value>(_ name: String, _ read: (RESPValue) -> Value?) throws(HoldfastError)
+        -> Value
+    {
+        guard let value = entries[name].flatMap(read) else {
             throw .malformedReply("\(command): \(name)")
         }
-        return number
+        return value
     }
+
+    func text(_ name: String) throws(HoldfastError) -> String { try value(name, \.text) }
+
+    func number(_ name: String) throws(HoldfastError) -> Int64 { try value(name, \.number) }
 
     func time(_ name: String) throws(HoldfastError) -> Timestamp {
         Timestamp(millisecondsSince1970: try number(name))
@@ -48,10 +49,7 @@ struct ReplyMap {
     }
 
     func parsed<Value>(_ name: String, _ parse: (String) -> Value?) throws(HoldfastError) -> Value {
-        guard let value = parse(try text(name)) else {
-            throw .malformedReply("\(command): \(name)")
-        }
-        return value
+        try value(name) { $0.text.flatMap(parse) }
     }
 
     func optionalText(_ name: String) throws(HoldfastError) -> String? {
@@ -71,10 +69,7 @@ struct ReplyMap {
     }
 
     func items(_ name: String) throws(HoldfastError) -> [RESPValue] {
-        guard case .array(let items)? = entries[name] else {
-            throw .malformedReply("\(command): \(name)")
-        }
-        return items
+        try value(name) { if case .array(let items) = $0 { items } else { nil } }
     }
 
     /// Returns the session's fields; empty if the reply has no `fields` entry.

@@ -50,13 +50,7 @@ extension Sessions {
             guard 1...1_000 ~= limit else { throw .invalid("the limit must be 1 to 1,000") }
             arguments.addOption("COUNT", String(limit))
         }
-        let reply = try await client.command(
-            arguments.list,
-            slot: nil,
-            effect: .read,
-            deadline: deadline
-        )
-        return try EventPage(reply)
+        return try EventPage(await send(arguments, nil, .read, deadline))
     }
 }
 

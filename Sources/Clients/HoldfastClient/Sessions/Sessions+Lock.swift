@@ -154,12 +154,7 @@ extension Sessions {
 private struct LockRequest {
     let sessions: Sessions
     let token: SessionToken
-    private let id = Sessions.requestID()
-
-    init(sessions: Sessions, token: SessionToken) {
-        self.sessions = sessions
-        self.token = token
-    }
+    let id = Sessions.requestID()
 
     /// Returns the fencing number; 0 while another caller holds the lock, `nil` if the session is
     /// not valid. The caller joins or stays in the wait queue if `shouldQueue` is set, and leaves

@@ -288,7 +288,7 @@ public struct Sessions: Sendable {
 
     func send(
         _ arguments: Arguments,
-        _ slot: UInt16,
+        _ slot: UInt16?,
         _ effect: CallEffect,
         _ deadline: Duration?
     ) async throws(HoldfastError) -> RESPValue {
