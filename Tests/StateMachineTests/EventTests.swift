@@ -143,17 +143,14 @@ struct EventTests {
         #expect(machine.status(3) == .revoked)
     }
 
-    @Test(
-        "from level 3 on, a tentative validation of a rotated id logs no reuse",
-        arguments: [ClusterLevel.second, .third]
-    )
-    func tentativeValidation(level: ClusterLevel) {
+    @Test("a tentative validation of a rotated id logs no reuse")
+    func tentativeValidation() {
         var machine = StateMachine.fresh()
-        _ = machine.apply(.raiseLevel(level))
+        _ = machine.apply(.raiseLevel(.floor))
         for number in [1, 5] { _ = machine.apply(.create(login(number, "alice"))) }
         _ = machine.apply(.rotate(rotation(of: 1, to: 2, grace: .zero)))
         _ = machine.apply(.revoke(RevokeSession(handle: handle(5))))
-        for (number, isDoubted) in [(1, level == .third), (5, false)] {
+        for (number, isDoubted) in [(1, true), (5, false)] {
             var request = ValidateSession(
                 handle: handle(number),
                 digest: digest(number),

@@ -130,7 +130,7 @@ struct InvariantTests {
         let used = Self.violations { $0.records.restoreFree(Self.lasting) }
         #expect(used == ["free numbers do not add up", "free number 1 is in use"])
         let timed = Self.violations { machine in
-            machine.records.withWheel { $0.schedule(Self.freed, at: .test(9)) }
+            machine.records.wheel.schedule(Self.freed, at: .test(9))
         }
         #expect(timed == ["free number 5 has a timer"])
     }
@@ -241,7 +241,7 @@ struct InvariantTests {
     // MARK: The wheel
 
     private static func wheelViolations(_ plant: (inout TimerWheel) -> Void) -> [String] {
-        violations { machine in machine.records.withWheel { plant(&$0) } }
+        violations { machine in plant(&machine.records.wheel) }
     }
 
     @Test("a wheel whose bitmap does not match its slots")
@@ -288,7 +288,7 @@ struct InvariantTests {
     @Test("a wheel ahead of machine time")
     func ahead() {
         let found = Self.violations { machine in
-            machine.records.withWheel { $0.current = .test(1) }
+            machine.records.wheel.current = .test(1)
         }
         #expect(found.contains("the wheel is ahead of machine time"))
     }

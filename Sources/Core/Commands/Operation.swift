@@ -44,7 +44,7 @@ package struct KeyedOperation: Sendable {
         case node(UInt64)
     }
 
-    package var reach = Reach.bySlot
+    package var reach: Reach
     package var slot: UInt16
     package var action: Action
     /// The request to forward if another node leads the group; `nil` for the client's own.
@@ -54,8 +54,8 @@ package struct KeyedOperation: Sendable {
     /// Whether `frame` needs no group, and is sent to its node again while the reply is 0.
     package var isPoll = false
 
-    package init(slot: UInt16, action: Action, frame: RequestFrame? = nil) {
-        (self.slot, self.action, self.frame) = (slot, action, frame)
+    package init(slot: UInt16, action: Action, frame: RequestFrame? = nil, reach: Reach = .bySlot) {
+        (self.slot, self.action, self.frame, self.reach) = (slot, action, frame, reach)
     }
 
     /// Whether the operation writes. On one connection, reads may be reordered with reads, and

@@ -155,10 +155,20 @@ package final class RequestReader: Sendable {
         return integer
     }
 
+    /// Reads an integer that must lie in a range.
+    func number<Number: FixedWidthInteger>(
+        _ frame: RequestFrame,
+        _ index: Int,
+        in range: ClosedRange<Number> = Number.min...Number.max
+    ) throws(ErrorReply) -> Number {
+        guard let number = Number(exactly: try integer(frame, index)), range ~= number else {
+            throw .notInteger
+        }
+        return number
+    }
+
     func slot(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UInt16 {
-        guard let slot = UInt16(exactly: try integer(frame, index)), Int(slot) < HashSlot.count
-        else { throw .notInteger }
-        return slot
+        try number(frame, index, in: 0...UInt16(HashSlot.count - 1))
     }
 
     /// Returns the slot in a final `SLOT n`, if there is one, and the index at which the other

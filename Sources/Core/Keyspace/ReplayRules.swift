@@ -22,15 +22,12 @@ extension ClusterLevel {
 
     /// Keys have versions.
     package static var keyVersions: Self { third }
-    /// An old token counts as stolen only after a confirmation.
-    package static var refreshTokens: Self { third }
     package static var unlimitedRotations: Self { third }
     /// The secrets for retries are erased when their time is over.
     package static var erasedSecrets: Self { third }
 
     /// The state machine enforces `Price.budget`, and the memory that a leader allows.
     package static var prices: Self { fourth }
-    package static var applications: Self { fourth }
     package static var importReceipts: Self { fourth }
     /// Events expire, and can be listed and erased by subject.
     package static var histories: Self { fourth }

@@ -82,9 +82,9 @@ extension StateMachine {
         }
     }
 
-    /// Checks that sequence numbers are unique in the group, and that sessions respect their size
-    /// limit.
-    private func checkSequences(_ violations: inout [String]) {
+    /// Checks the deadlines of sessions and tombstones, that their sequence numbers are unique in
+    /// the group, and that sessions respect their size limit.
+    private func checkSessions(_ violations: inout [String]) {
         var seen: Set<UInt64> = []
         for id in usedRecords {
             let payload = records.payload(id)
@@ -94,10 +94,16 @@ extension StateMachine {
             case .session:
                 let view = SessionView(payload: payload)
                 sequence = view.sequence
+                if view.timer != records.deadline(id) {
+                    violations.append("session \(id): deadline")
+                }
                 if view.bytes > Limits.sessionBytes {
                     violations.append("session \(id) is too large")
                 }
             case .tombstone:
+                if records.deadline(id) == nil {
+                    violations.append("tombstone \(id) never expires")
+                }
                 guard let link = TombstoneView(payload: payload).link else { continue }
                 sequence = link.rotatedSequence
                 if link.sequence >= nextSequence { violations.append("link \(id) into the future") }
@@ -107,24 +113,10 @@ extension StateMachine {
         }
     }
 
-    /// Checks deadlines, free record numbers and sums.
+    /// Checks sessions, free record numbers and sums.
     private func checkRecords(_ violations: inout [String]) {
-        var bytes = 0
-        for id in usedRecords {
-            let payload = records.payload(id)
-            bytes += payload.count
-            switch records.kind(id) {
-            case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices: break
-            case .session:
-                let deadline = SessionView(payload: payload).timer
-                if records.deadline(id) != deadline { violations.append("session \(id): deadline") }
-            case .tombstone:
-                if records.deadline(id) == nil {
-                    violations.append("tombstone \(id) never expires")
-                }
-            }
-        }
-        checkSequences(&violations)
+        checkSessions(&violations)
+        let bytes = usedRecords.reduce(0) { $0 + records.payload($1).count }
         if bytes != records.payloadBytes { violations.append("payload bytes do not add up") }
         if !areRecordsIntact { violations.append("digest is not the sum") }
         if usedRecords.count != records.count { violations.append("free numbers do not add up") }

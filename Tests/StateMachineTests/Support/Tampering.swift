@@ -1,5 +1,5 @@
 // Plants faults in a machine, by writing stored properties that the module keeps private. If no
-// method such as `withWheel` gives access, the write uses the property's offset in memory, which
+// method gives access, the write uses the property's offset in memory, which
 // Swift provides for key paths, even read-only ones.
 
 @testable import Keyspace

@@ -117,8 +117,7 @@ extension RequestReader {
             case "USER" where settings.users.count < Limits.users:
                 settings.users.append(try userName(frame, option.value()))
             case "MAXMEMORY":
-                let bytes = Int(clamping: try integer(frame, option.value()))
-                guard 0...Quota.bytesMax ~= bytes else { throw .notInteger }
+                let bytes = try number(frame, option.value(), in: 0...Quota.bytesMax)
                 guard bytes == 0 || ApplicationsRequest.memoryLimits ~= bytes else {
                     throw ErrorReply(
                         "ERR MAXMEMORY counts bytes, and \(bytes) are too few: give at least "
@@ -172,10 +171,8 @@ extension RequestReader {
     }
 
     fileprivate func endStep(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        let position = Int(clamping: try integer(frame, 5))
-        guard let id = ApplicationID(Int(clamping: try integer(frame, 4))),
-            0...KeyspaceLimits.recordSlots ~= position
-        else { throw .notInteger }
+        let position = try number(frame, 5, in: 0...KeyspaceLimits.recordSlots)
+        guard let id = ApplicationID(try number(frame, 4)) else { throw .notInteger }
         return .keyed(slot: try slot(frame, 3), action: .end(id, from: position))
     }
 }

@@ -65,23 +65,18 @@ extension CommandTable {
 
 extension RequestReader {
     func cutBackup(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        .local(.backup(.snapshot(group: try group(frame, 3))))
+        .local(.backup(.snapshot(group: try number(frame, 3))))
     }
 
     func readBackup(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         guard frame.count <= 8 else { throw .arity("holdfast|backup|read") }
         let command = BackupCommand.read(
-            group: try group(frame, 3),
-            term: try unsignedInteger(frame, 4),
-            index: try unsignedInteger(frame, 5),
-            offset: try unsignedInteger(frame, 6),
-            tag: frame.count == 8 ? try unsignedInteger(frame, 7) : nil
+            group: try number(frame, 3),
+            term: try number(frame, 4),
+            index: try number(frame, 5),
+            offset: try number(frame, 6),
+            tag: frame.count == 8 ? try number(frame, 7) : nil
         )
         return .local(.backup(command))
-    }
-
-    private func unsignedInteger(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UInt64 {
-        guard let number = UInt64(exactly: try integer(frame, index)) else { throw .notInteger }
-        return number
     }
 }

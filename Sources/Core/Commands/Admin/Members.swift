@@ -75,11 +75,11 @@ extension CommandTable {
 
 extension RequestReader {
     func promoteMember(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        .local(.members(.promote(group: try group(frame, 3), id: try nodeID(frame, 4))))
+        .local(.members(.promote(group: try number(frame, 3), id: try nodeID(frame, 4))))
     }
 
     func removeMember(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        .local(.members(.remove(group: try group(frame, 3), id: try nodeID(frame, 4))))
+        .local(.members(.remove(group: try number(frame, 3), id: try nodeID(frame, 4))))
     }
 
     func placeMembers(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
@@ -91,7 +91,7 @@ extension RequestReader {
         guard voters.contains(leader), voters.isDisjoint(with: learners) else {
             throw ErrorReply("ERR the leader must be a voter, and no voter can be a learner")
         }
-        let group = try group(frame, 3)
+        let group: UInt16 = try number(frame, 3)
         return .local(
             .members(.place(group: group, leader: leader, voters: voters, learners: learners))
         )
@@ -106,22 +106,14 @@ extension RequestReader {
         } else if frame.count > 6 {
             throw .syntax
         }
-        let group = try group(frame, 3)
+        let group: UInt16 = try number(frame, 3)
         let id = try nodeID(frame, 4)
         return .local(.members(.add(group: group, id: id, contact: frame.bytes(5), role)))
     }
 
-    /// Reads the number of a shard group.
-    func group(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UInt16 {
-        guard let group = UInt16(exactly: try integer(frame, index)) else { throw .notInteger }
-        return group
-    }
-
     /// Reads a node id. Ids start at 1.
     private func nodeID(_ frame: RequestFrame, _ index: Int) throws(ErrorReply) -> UInt64 {
-        let id = try integer(frame, index)
-        guard (1...Int64(ClusterLimits.nodeIDMax)).contains(id) else { throw .notInteger }
-        return UInt64(id)
+        try number(frame, index, in: 1...UInt64(ClusterLimits.nodeIDMax))
     }
 }
 

@@ -49,10 +49,7 @@ extension RequestReader {
         let (slot, end) = try trailingSlot(frame)
         var level = ClusterLevel.latest
         if end == 5, frame.equals(3, "LEVEL") {
-            guard let number = UInt8(exactly: try integer(frame, 4)), number > 0 else {
-                throw .notInteger
-            }
-            level = ClusterLevel(rawValue: number)
+            level = ClusterLevel(rawValue: try number(frame, 4, in: 1...UInt8.max))
         } else if end != 3 {
             throw .syntax
         }

@@ -195,12 +195,8 @@ extension RequestReader {
         user name: ArraySlice<UInt8>,
         _ reply: @escaping @Sendable (User?) -> RESPValue
     ) -> Operation {
-        var step = KeyedOperation(
-            slot: 0,
-            action: .read { reply($0.userList.first { $0.name == name }) }
-        )
-        step.reach = .anyNode
-        return .keyed(step)
+        let action = Action.read { reply($0.userList.first { $0.name == name }) }
+        return .keyed(KeyedOperation(slot: 0, action: action, reach: .anyNode))
     }
 
     private static func operation(

@@ -33,9 +33,8 @@ extension CommandTable {
 
 extension KeyedOperation {
     static func pinned(to slot: UInt16, _ action: Action) -> KeyedOperation {
-        var operation = KeyedOperation(slot: slot, action: action)
+        var operation = KeyedOperation(slot: slot, action: action, reach: .anyNode)
         operation.isPinned = true
-        operation.reach = .anyNode
         return operation
     }
 
@@ -82,9 +81,7 @@ extension LoggedRefusal {
         let slot = program.slot ?? 0
         let name = ["HOLDFAST", "RUN", "\(slot)"].map { Array($0.utf8) }
         let frame = RequestFrame(arguments: name + [[PinnedKind.refusal.rawValue, rawValue]])
-        var step = KeyedOperation(slot: slot, action: action, frame: frame)
-        step.reach = .anyNode
-        return step
+        return KeyedOperation(slot: slot, action: action, frame: frame, reach: .anyNode)
     }
 }
 

@@ -10,16 +10,12 @@ package struct ScanCursor: Sendable, Equatable {
     var group: Int
     var position: UInt64
     /// Set in requests between nodes, which scan a single group.
-    var isSingleGroup: Bool
-
-    init(group: Int, position: UInt64, isSingleGroup: Bool = false) {
-        self.group = group
-        self.position = position
-        self.isSingleGroup = isSingleGroup
-    }
+    var isSingleGroup = false
 
     static let invalid = ErrorReply("ERR invalid cursor")
+}
 
+extension ScanCursor {
     /// Returns `nil` if the text is not a valid cursor.
     init?(_ text: String) {
         guard let rawValue = UInt64(text), text.utf8.first != UInt8(ascii: "+") else { return nil }

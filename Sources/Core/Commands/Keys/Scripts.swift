@@ -40,10 +40,8 @@ package struct Script: Sendable {
     package static var flush: KeyedOperation { atGroupZero(["FLUSHDB"]) }
 
     /// Returns the write that stores this script. Its reply is the sum.
-    func load(for owner: ApplicationID?) -> KeyedOperation {
-        let text = (source ?? [])[...]
-        guard let owner else { return Self.atGroupZero(["SCRIPT", sum], [text]) }
-        return Self.atGroupZero(["SCRIPT.OF", sum], [text, [owner.number]])
+    func load(for owner: ApplicationID) -> KeyedOperation {
+        Self.atGroupZero(["SCRIPT.OF", sum], [(source ?? [])[...], [owner.number]])
     }
 
     private static func atGroupZero(_ words: [String], _ more: [ArraySlice<UInt8>] = [])

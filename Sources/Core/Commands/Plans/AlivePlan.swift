@@ -96,10 +96,8 @@ package final class AlivePlan: Plan {
         open[stepCount] = step
         stepCount += 1
         let arguments = [Array("HOLDFAST".utf8), Array(name.utf8)] + handles.map(\.ascii)
-        var operation = KeyedOperation(slot: handles[0].slot, action: action)
-        operation.frame = RequestFrame(arguments: arguments)
-        operation.reach = .anyNode
-        return operation
+        let frame = RequestFrame(arguments: arguments)
+        return KeyedOperation(slot: handles[0].slot, action: action, frame: frame, reach: .anyNode)
     }
 }
 

@@ -35,7 +35,7 @@ package final class ApplicationsPlan: Plan {
     private let write: (ApplicationChange) -> KeyedOperation
     private let recordEmptying: (String) -> KeyedOperation
     private var steps: [Step] = []
-    private var openCount = 0
+    private var answeredCount = 0
     private var usage: [Usage]
     private var table = ApplicationTable()
     private var failure: ErrorReply?
@@ -58,7 +58,7 @@ package final class ApplicationsPlan: Plan {
     }
 
     package func next(after reply: RESPValue, toStep number: Int) -> PlanMove {
-        openCount -= 1
+        answeredCount += 1
         switch (steps[number], reply) {
         case (.recordEmptying(let id), .ok): return empty(id)
         case (.change(let handover?), .ok):
@@ -84,7 +84,7 @@ package final class ApplicationsPlan: Plan {
         case (.end, _), (.flush, _):
             failure = .unknown("not all groups have answered", detail: reply.asError?.cause ?? "")
         }
-        guard openCount == 0 else { return .fork([]) }
+        guard answeredCount == steps.count else { return .fork([]) }
         if let failure { return .reply(RESPValue(failure)) }
         if case .prepare(_, let handover) = steps[number] {
             return store(handover.change, handover)
@@ -117,9 +117,8 @@ package final class ApplicationsPlan: Plan {
         switch request {
         case .list: return .reply(list)
         case .empty(let name):
-            // First, so that nothing is deleted without its event, or below cluster level 4.
+            // First, so that nothing is deleted without its event.
             steps.append(.recordEmptying(try table.require(name)))
-            openCount += 1
             return .fork([recordEmptying(name)])
         case .change(let change, let isForced):
             var changed = table
@@ -137,7 +136,6 @@ package final class ApplicationsPlan: Plan {
 
     private func store(_ change: ApplicationChange, _ handover: Handover?) -> PlanMove {
         steps.append(.change(handover))
-        openCount += 1
         return .fork([write(change)])
     }
 
@@ -155,7 +153,6 @@ package final class ApplicationsPlan: Plan {
         operation.isPoll = true
         let nodes = groupsByNode.keys.sorted()
         steps += nodes.map(step)
-        openCount += nodes.count
         return .fork(
             nodes.map { node in
                 operation.reach = .node(node)
@@ -167,7 +164,6 @@ package final class ApplicationsPlan: Plan {
     private func empty(_ id: ApplicationID) -> PlanMove {
         let flushes = table.scope(of: id).databases.flushes(groupCount: groupCount)
         steps += flushes.map { _ in .flush }
-        openCount += flushes.count
         return .fork(flushes + (0..<groupCount).map { end(id, in: $0, from: 0) })
     }
 
@@ -261,12 +257,9 @@ package final class ApplicationsPlan: Plan {
         -> KeyedOperation
     {
         steps.append(step)
-        openCount += 1
         let slot = HashSlot.range(ofGroup: group, groupCount: groupCount).lowerBound
         let words = ["HOLDFAST", "APPS", name, "\(slot)"] + numbers.map(String.init)
-        var operation = KeyedOperation(slot: slot, action: action)
-        operation.frame = RequestFrame(arguments: words.map { Array($0.utf8) })
-        operation.reach = .anyNode
-        return operation
+        let frame = RequestFrame(arguments: words.map { Array($0.utf8) })
+        return KeyedOperation(slot: slot, action: action, frame: frame, reach: .anyNode)
     }
 }

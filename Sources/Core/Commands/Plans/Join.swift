@@ -200,8 +200,7 @@ package struct Join: Sendable {
         let frame = RequestFrame(
             arguments: arguments + (reach == .anyNode ? Self.bytes("SLOT \(slot)") : [])
         )
-        parts.append(KeyedOperation(slot: slot, action: action, frame: frame))
-        parts[parts.count - 1].reach = reach
+        parts.append(KeyedOperation(slot: slot, action: action, frame: frame, reach: reach))
     }
 
     /// Adds a part that is `call` with other arguments.

@@ -87,10 +87,9 @@ package final class ProgramPlan: Plan {
 }
 
 extension ScriptCommand {
-    /// `owner` is `nil` below the level at which scripts have one.
     package func plan(
         in scope: KeyScope,
-        owner: @autoclosure () -> ApplicationID?,
+        owner: ApplicationID,
         _ sources: any ScriptSources,
         _ secrets: any SessionSecrets,
         isRepeat: Bool = false
@@ -101,7 +100,7 @@ extension ScriptCommand {
             return ProgramPlan(program, of: nil, sources, secrets, isRepeat: isRepeat)
         case .load(let script):
             try sources.check(script)
-            return MappedStep(script.load(for: owner()))
+            return MappedStep(script.load(for: owner))
         case .exists(let sums):
             return MappedStep(Script.lookup(sums)) { reply in
                 guard case .array(let stored) = reply else { return reply }

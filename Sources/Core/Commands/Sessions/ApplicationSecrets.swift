@@ -76,9 +76,7 @@ extension RequestReader {
     }
 
     fileprivate func runScoped(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        guard let id = ApplicationID(Int(clamping: try integer(frame, 2))) else {
-            throw .notInteger
-        }
+        guard let id = ApplicationID(try number(frame, 2)) else { throw .notInteger }
         let inner = frame.dropFirst(3)
         let command = try command(inner)
         guard command.scope == .sessions else { throw .syntax }

@@ -42,7 +42,7 @@ package struct RecordTable: Sendable {
     package private(set) var payloads = DeferringArray<[UInt8]>()
     /// Free numbers; the last one is reused next.
     package private(set) var free = PagedArray<RecordID>()
-    package private(set) var wheel = TimerWheel()
+    package var wheel = TimerWheel()
     /// The sum of `DigestFunction.contribution` for each block of `KeyspaceLimits.recordsPerSum`
     /// records.
     package private(set) var digestSums: [UInt64] = []
@@ -284,11 +284,4 @@ extension RecordTable {
 
     /// Adds the next entry of a snapshot's stack of free numbers.
     package mutating func restoreFree(_ id: RecordID) { free.append(id) }
-
-    /// Gives a decoder access to the wheel, to restore its lists.
-    package mutating func withWheel<Failure: Error>(
-        _ body: (inout TimerWheel) throws(Failure) -> Void
-    ) throws(Failure) {
-        try body(&wheel)
-    }
 }

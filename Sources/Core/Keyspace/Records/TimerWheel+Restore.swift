@@ -23,18 +23,6 @@ extension TimerWheel {
         nodes[nodes.count - 1].deadline = deadline.millisecondsSince1970
     }
 
-    /// Restores the position of the wheel. Must be called before the lists are restored.
-    package mutating func restorePosition(
-        current: MachineTime,
-        pendingLevel: Int
-    ) throws(DecodeError) {
-        guard pendingLevel >= 0, pendingLevel < Self.levels else {
-            throw .invalid("wheel level out of range")
-        }
-        self.current = current
-        self.pendingLevel = pendingLevel
-    }
-
     /// Appends `timer` to a slot's list; `tail` is that list's last timer so far.
     package mutating func restore(
         _ timer: UInt32,

@@ -53,7 +53,6 @@ package struct GrowthLimit: Equatable, Sendable {
 extension StateMachine {
     /// Returns the quota against which a command counts.
     package func quota(of command: Command, among quotas: [Quota]) -> Quota? {
-        guard level.has(.applications) else { return nil }
         if let call = command.calls.first {
             let owner = call.scriptOwner
             return quotas.first {

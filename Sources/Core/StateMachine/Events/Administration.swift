@@ -89,7 +89,13 @@ extension StateMachine {
             case .discardOld: emit(.passwordChanged, name, "old password discarded")
             case .discardNew: emit(.passwordChanged, name, "new password discarded")
             }
-        case .setPolicy, .endPolicy: reportPolicy(change, since: before.policies, requester)
+        // A retried or refused request leaves the policies unchanged, and gets no event.
+        case .setPolicy(let policy) where policies != before.policies:
+            let reason = requester.arguments
+            report([SessionEvent(.policySet, of: policy.name, reason: reason, by: requester)])
+        case .endPolicy(let end) where policies != before.policies:
+            let reason = end.note.reason
+            report([SessionEvent(.policyEnded, of: end.name, reason: reason, by: requester)])
         case .sessionKeys(.add(let rule, _)) where outcome == .reply(.ok) && !rules.contains(rule):
             let suffix = String(decoding: rule.exemptSuffix, as: UTF8.self)
             let settings = "DB \(rule.database) REMEMBER \(rule.remember.count / 1_000)"
@@ -105,31 +111,6 @@ extension StateMachine {
         default: break
         }
         return outcome
-    }
-
-    private mutating func reportPolicy(
-        _ change: Command,
-        since before: PolicyTable,
-        _ requester: Requester
-    ) {
-        // A retried or refused request leaves the policies unchanged, and gets no event.
-        guard policies != before else { return }
-        switch change {
-        case .setPolicy(let policy):
-            report([
-                SessionEvent(
-                    .policySet,
-                    of: policy.name,
-                    reason: requester.arguments,
-                    by: requester
-                )
-            ])
-        case .endPolicy(let end):
-            report([
-                SessionEvent(.policyEnded, of: end.name, reason: end.note.reason, by: requester)
-            ])
-        default: break
-        }
     }
 
     /// Appends events to the event log, stamped with the state machine's time.

@@ -146,10 +146,8 @@ package struct SessionEvent: Equatable, Sendable {
 extension SessionView {
     /// Whether a deadline has moved far enough from `old` for the renewal to create an event.
     func hasMovedDeadline(from old: SessionView) -> Bool {
-        let ends = [(deadline, old.deadline), (expiresAt, old.expiresAt)]
-        return ends.contains { new, old in
-            max(new, old).duration(since: min(new, old)) >= Limits.reportInterval
-        }
+        max(deadline.difference(from: old.deadline), expiresAt.difference(from: old.expiresAt))
+            >= Limits.reportInterval
     }
 }
 

@@ -88,21 +88,16 @@ extension StateMachine {
         of session: SessionView,
         at endedAt: MachineTime
     ) {
-        let kind: SessionEvent.Kind =
-            switch ending {
-            case .expired: .expired
-            case .revoked, .handedOver: .revoked
-            case .rotated: .rotated
-            }
-        var event = SessionEvent(kind, of: session, at: endedAt)
+        var event = SessionEvent(.revoked, of: session, at: endedAt)
         switch ending {
         case .expired:
+            event.kind = .expired
             let isAbsolute = session.deadline == session.expiresAt
             event.reason = Array((isAbsolute ? "absolute" : "idle").utf8)[...]
         case .revoked(let note, _):
             event.reason = note.reason
             event.actor = note.actor
-        case .rotated(let link): event.successor = link.handle
+        case .rotated(let link): (event.kind, event.successor) = (.rotated, link.handle)
         case .handedOver(let login):
             (event.reason, event.successor) = (RevocationNote.handedOver.reason, login)
         }
@@ -114,10 +109,6 @@ extension StateMachine {
         of subject: ArraySlice<UInt8>,
         hash: UInt32
     ) -> [RecordID] {
-        var live: [RecordID] = []
-        for record in subjects.sessions(of: subject, hash: hash, in: records) {
-            if let record = recordIfLive(record) { live.append(record) }
-        }
-        return live
+        subjects.sessions(of: subject, hash: hash, in: records).compactMap { recordIfLive($0) }
     }
 }

@@ -46,13 +46,12 @@ extension SetFields {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        let handle = try reader.readHandle()
-        let digest = try reader.readDigest()
-        let request = try reader.readRequest()
+        handle = try reader.readHandle()
+        digest = try reader.readDigest()
+        request = try reader.readRequest()
         let version = try reader.readVarint()
-        self.init(handle: handle, digest: digest, fields: try reader.readFields())
-        self.request = request
         ifVersion = version == 0 ? nil : version
+        fields = try reader.readFields()
     }
 }
 
@@ -79,11 +78,10 @@ extension UnsetFields {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        let handle = try reader.readHandle()
-        let digest = try reader.readDigest()
-        let request = try reader.readRequest()
-        self.init(handle: handle, digest: digest, names: try reader.readNames())
-        self.request = request
+        handle = try reader.readHandle()
+        digest = try reader.readDigest()
+        request = try reader.readRequest()
+        names = try reader.readNames()
     }
 }
 
@@ -110,12 +108,10 @@ extension TakeField {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        let handle = try reader.readHandle()
-        let digest = try reader.readDigest()
-        let request = try reader.readRequest()
-        let name = try reader.readLengthPrefixed(limit: Limits.fieldNameBytes)
-        self.init(handle: handle, digest: digest, name: name)
-        self.request = request
+        handle = try reader.readHandle()
+        digest = try reader.readDigest()
+        request = try reader.readRequest()
+        name = try reader.readLengthPrefixed(limit: Limits.fieldNameBytes)
     }
 }
 

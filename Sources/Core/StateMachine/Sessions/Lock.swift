@@ -48,19 +48,14 @@ extension LockSession {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        let handle = try reader.readHandle()
-        let digest = try reader.readDigest()
+        handle = try reader.readHandle()
+        digest = try reader.readDigest()
         guard let request = try reader.readRequest() else {
             throw .invalid("a lock request without an id")
         }
-        let lease = Milliseconds(try reader.readVarint())
-        self.init(
-            handle: handle,
-            digest: digest,
-            request: request,
-            lease: lease,
-            waits: try reader.readFlag()
-        )
+        self.request = request
+        lease = Milliseconds(try reader.readVarint())
+        waits = try reader.readFlag()
     }
 }
 

@@ -88,14 +88,12 @@ extension RefreshSession {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(
-            handle: try reader.readHandle(),
-            family: try reader.readShortDigest(),
-            token: try reader.readShortDigest(),
-            nextID: try reader.readDigest(),
-            nextToken: try reader.readShortDigest(),
-            seed: try reader.readSeed()
-        )
+        handle = try reader.readHandle()
+        family = try reader.readShortDigest()
+        token = try reader.readShortDigest()
+        nextID = try reader.readDigest()
+        nextToken = try reader.readShortDigest()
+        seed = try reader.readSeed()
         client = try reader.readClient()
         key = try reader.readFlag() ? try reader.readDigest() : nil
         assurance = try reader.readFlag() ? try reader.readUInt8() : nil

@@ -36,11 +36,10 @@ extension RenewSession {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        let handle = try reader.readHandle()
-        let digest = try reader.readDigest()
-        let idle = try reader.readOptionalDuration()
-        let lifetime = try reader.readOptionalDuration()
-        self.init(handle: handle, digest: digest, idle: idle, lifetime: lifetime)
+        handle = try reader.readHandle()
+        digest = try reader.readDigest()
+        idle = try reader.readOptionalDuration()
+        lifetime = try reader.readOptionalDuration()
     }
 }
 

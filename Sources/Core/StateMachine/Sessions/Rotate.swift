@@ -87,19 +87,12 @@ extension RotateSession {
     }
 
     init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
-        let handle = try reader.readHandle()
-        let digest = try reader.readDigest()
-        let successor = try reader.readHandle()
-        let successorDigest = try reader.readDigest()
-        let sealedSecret = try reader.readLengthPrefixed(limit: Limits.sealedSecretBytes)
-        self.init(
-            handle: handle,
-            digest: digest,
-            successor: successor,
-            successorDigest: successorDigest,
-            sealedSecret: sealedSecret,
-            grace: Milliseconds(try reader.readVarint())
-        )
+        handle = try reader.readHandle()
+        digest = try reader.readDigest()
+        successor = try reader.readHandle()
+        successorDigest = try reader.readDigest()
+        sealedSecret = try reader.readLengthPrefixed(limit: Limits.sealedSecretBytes)
+        grace = Milliseconds(try reader.readVarint())
         assurance = try reader.readFlag() ? try reader.readUInt8() : nil
         client = try reader.readFlag() ? try reader.readClient() : nil
         guard level >= .third else { return }

@@ -78,10 +78,7 @@ extension StateMachine {
         let tombstone = TombstoneView(payload: payload)
         if let validation = validate(successorOf: tombstone, request, now) { return validation }
         let followUp = followUp(tombstone, request, now)
-        // Nodes below level 3 would pass the doubt on to their clients.
-        if case .logMisuse = followUp, request.isTentative, tombstone.end == .rotated,
-            level.has(.refreshTokens)
-        {
+        if case .logMisuse = followUp, request.isTentative, tombstone.end == .rotated {
             return Validation(status: tombstone.status, followUp: .answer, isUnconfirmed: true)
         }
         return Validation(status: tombstone.status, followUp: followUp)

@@ -95,7 +95,8 @@ package struct SnapshotDecoder: Sendable {
                 throw .invalid("duplicate or unissued sequence number")
             }
             machine.restoreSubject(of: session.record)
-            try machine.restoreAgentUse(of: session.record)
+            let view = SessionView(payload: machine.records.payload(session.record))
+            try machine.agents.restoreUse(by: view, in: machine.records)
         }
         guard machine.agents.areAllUsed else { throw .invalid("a user agent without sessions") }
         try checkRotatedSequencesAreUnique()
@@ -179,10 +180,8 @@ package struct SnapshotDecoder: Sendable {
         announcedRecordCount = try body.readCount(limit: KeyspaceLimits.recordSlots)
         let wheelTime = try body.readTime()
         guard wheelTime <= machine.time else { throw .invalid("timer wheel ahead of machine time") }
-        let pendingWheelLevel = try body.readCount(limit: TimerWheel.levels - 1)
-        try machine.records.withWheel { (wheel) throws(DecodeError) in
-            try wheel.restorePosition(current: wheelTime, pendingLevel: pendingWheelLevel)
-        }
+        machine.records.wheel.current = wheelTime
+        machine.records.wheel.pendingLevel = try body.readCount(limit: TimerWheel.levels - 1)
         // After a policy has changed, a sweep applies it to all sessions. This is the number of the
         // sweep's next record, plus one; 0 if no sweep is running.
         let sweep = try body.readCount(limit: announcedRecordCount + 1)
@@ -278,10 +277,7 @@ package struct SnapshotDecoder: Sendable {
         let count = try body.readCount(limit: KeyspaceLimits.recordSlots)
         for _ in 0..<count {
             let id = UInt32(try body.readCount(limit: KeyspaceLimits.recordSlots))
-            let previous = lastTimer
-            try machine?.records.withWheel { (wheel) throws(DecodeError) in
-                try wheel.restore(id, inSlot: slot, after: previous)
-            }
+            try machine?.records.wheel.restore(id, inSlot: slot, after: lastTimer)
             lastTimer = id
         }
     }
@@ -359,10 +355,6 @@ extension StateMachine {
         records.restore((payload, deadline))
         sessionUsage.count(payload, sign: 1)
         sessions.insert(record, hash: hash)
-    }
-
-    fileprivate mutating func restoreAgentUse(of record: RecordID) throws(DecodeError) {
-        try agents.restoreUse(by: SessionView(payload: records.payload(record)), in: records)
     }
 
     /// Adds a session to its subject's list. Must be called in order of sequence number.

@@ -119,7 +119,9 @@ struct UserTable: Equatable, Sendable {
                 return try move(name, to: try applications.require(application))
             case .change(let change): return try self.change(change, at: level)
             case .remove(let name): return remove(name)
-            case .close: return close()
+            case .close:
+                isClosed = true
+                return .ok
             case .password(let name, let step): return changePassword(of: name, step, at: level)
             }
         } catch {
@@ -221,11 +223,6 @@ struct UserTable: Equatable, Sendable {
             (user.verifier, user.oldVerifier) = (user.oldVerifier ?? user.verifier, nil)
         }
         store(user, at: index, level)
-        return .ok
-    }
-
-    private mutating func close() -> Outcome {
-        isClosed = true
         return .ok
     }
 

@@ -213,8 +213,7 @@ enum SessionLayout {
         writer.write(session[handle..<createdAt])
         writer.write(endedAt.millisecondsSince1970)
         writer.write(view.application.flags(with: false))
-        writer.writeLengthPrefixed(note.reason)
-        writer.writeLengthPrefixed(note.actor)
+        writer.write(note)
         if let link { write(link, to: &writer) }
         tail.methods = link?.login.methods
         tail.encode(into: &writer)

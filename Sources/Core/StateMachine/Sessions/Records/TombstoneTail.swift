@@ -82,8 +82,7 @@ extension TombstoneView {
 
     var endingStart: Int {
         var reader = ByteReader(payload[SessionLayout.note...])
-        _ = try? reader.readLengthPrefixed(limit: payload.count)
-        _ = try? reader.readLengthPrefixed(limit: payload.count)
+        try? reader.skipLengthPrefixed(2)  // reason, actor
         return payload.count - reader.remaining
     }
 }
