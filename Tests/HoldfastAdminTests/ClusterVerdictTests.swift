@@ -55,10 +55,10 @@ struct ClusterVerdictTests {
         #expect(status([old + " awaiting_users:1", "1 2", "1 2"]).pendingUpgrade == nil)
     }
 
-    @Test("the earliest rise of the level is a note, and a hold is a warning")
+    @Test("the latest rise of the level is a note, and a hold is a warning")
     func rise() {
         let old = "1 2 level:6 level_max:7"
-        let times = [90_000, 7_380].map { "\(old) level_rises_in_seconds:\($0)" }
+        let times = [7_380, 60].map { "\(old) level_rises_in_seconds:\($0)" }
         let rising = status(times + [old])
         #expect(rising.warnings.isEmpty && ClusterVerdict(rising).reasons.isEmpty)
         #expect(rising.notes.map { $0.contains("from 6 to 7 by itself in 2 h 3 min") } == [true])
