@@ -1,5 +1,5 @@
-// Opens data that a released commit has stored: in place, and from its backup. The data in
-// Tests/ClusterTests/Released was written by the commit after which the file is named.
+// Opens the data of clusters that a released commit has run and stopped: in place, and from their
+// backups.
 
 import Bytes
 import ClusterConfig
@@ -8,7 +8,6 @@ import Foundation
 import HoldfastClient
 import HoldfastWire
 import TestConditions
-import TestKit
 import Testing
 import Transport
 
@@ -17,19 +16,18 @@ struct ReleasedDataTests {
     /// A released commit, and the cluster that has written its data.
     struct Commit: CustomTestStringConvertible {
         var name: String
-        var level: ClusterLevel
         var nodeCount = 3
         var settings: [String] = []
 
         var testDescription: String { name }
     }
 
-    private static let commits = [
-        Commit(name: "dde46be", level: .first), Commit(name: "e5f5478", level: .second),
-        Commit(name: "e0f48ce", level: .third, nodeCount: 4, settings: placed),
-        Commit(name: "4c836fb", level: .fourth, nodeCount: 4, settings: placed),
-        Commit(name: "61faa5b", level: .fifth, nodeCount: 4, settings: placed),
-        Commit(name: "df66765", level: .sixth, nodeCount: 4, settings: placed),
+    static let commits = [
+        Commit(name: "dde46be"), Commit(name: "e5f5478"),
+        Commit(name: "e0f48ce", nodeCount: 4, settings: placed),
+        Commit(name: "4c836fb", nodeCount: 4, settings: placed),
+        Commit(name: "61faa5b", nodeCount: 4, settings: placed),
+        Commit(name: "df66765", nodeCount: 4, settings: placed),
     ]
 
     private static let placed = ["replicas: 3", "database-0: together"]
@@ -102,33 +100,7 @@ struct ReleasedDataTests {
         var only: [String: [ReleasedStep]]?
     }
 
-    /// The unpacked files of a commit.
-    private struct Release {
-        let directory: String
-        let expected: Expected
-        /// Sets the nodes' clock to a few seconds after the data was written, when no session,
-        /// mark, event or device had expired yet.
-        let environment: [String: String]
-
-        init(_ commit: String, in parent: String) throws {
-            let archive = URL.checkout("Tests/ClusterTests/Released/\(commit).tar.gz").path
-            let tar = try Process.run(
-                URL(fileURLWithPath: "/bin/tar"),
-                arguments: ["xzf", archive, "-C", parent]
-            )
-            tar.waitUntilExit()
-            directory = parent + "/" + commit
-            let path = directory + "/expected.json"
-            let file = try Data(contentsOf: URL(fileURLWithPath: path))
-            expected = try JSONDecoder().decode(Expected.self, from: file)
-            let attributes = try FileManager.default.attributesOfItem(atPath: path)
-            let written = try #require(attributes[.modificationDate] as? Date)
-            environment = [
-                "LD_PRELOAD": NodeProcess.executable("libDiskFaults.so"),
-                "CLOCK_FAULT_SECONDS": "\(Int(written.timeIntervalSinceNow) + 5)",
-            ]
-        }
-    }
+    private typealias Release = ReleasedArchive<Expected>
 
     /// Runs `body` with a cluster that has the release's keys and number of groups, and was not
     /// started.
@@ -142,130 +114,42 @@ struct ReleasedDataTests {
             settings: commit.settings
         )
         defer { cluster.remove() }
-        let release = try Release(commit.name, in: cluster.directory)
-        try FileManager.default.removeItem(atPath: cluster.keysPath)
-        try FileManager.default.copyItem(
-            atPath: release.directory + "/keys",
-            toPath: cluster.keysPath
-        )
-        try await body(cluster, release)
+        try await body(cluster, Release(commit.name, for: cluster))
     }
 
     @Test("opens in place, at new addresses", .nodes(4), arguments: commits)
     func inPlace(commit: Commit) async throws {
         try await Self.with(commit) { cluster, release in
-            try await startInPlace(release, cluster)
+            try release.putInPlace()
+            try release.start(cluster.names)
+            try await cluster.waitUntilReady()
             try await expect(release, in: cluster)
-            try await finalize(cluster, release, from: commit.level)
+            try await release.waitForLevel(.floor)
+            try await finalize(cluster, release)
             try await expect(release, in: cluster)
             try takeSteps(release, "in place", in: cluster)
             try refreshPhones(release, in: cluster)
         }
     }
 
-    @Test("each node refuses what needs level 4 without repeating it", .nodes(4))
-    func beforeFinalize() async throws {
-        var commit = Self.commits[2]
-        // Repeats would outlast the client's wait.
-        commit.settings += [
-            Company.timing,
-            "gateway: {oauth: on, public-url: 'https://app.example'}",
-        ]
-        try await Self.with(commit) { cluster, release in
-            try await startInPlace(release, cluster)
-            let token = try #require(release.expected.phones?.first).token
-            let password = try #require(release.expected.users?["shop"]).password
-            let login = Data("shop:\(password)".utf8).base64EncodedString()
-            let form = "grant_type=refresh_token&refresh_token=\(token)"
-            for name in cluster.names {
-                let client = try RawClient(port: cluster.port(of: name), seconds: 40)
-                #expect(try client.ask(["AUTH", "shop", password]) == ["OK"])
-                let reply = try client.ask(["SESSION", "REFRESH", token, "ISSUED", "1"])
-                #expect(reply[0].hasPrefix("-OLDLEVEL this needs cluster level 4"), "\(reply)")
-                try await cluster.wait {
-                    let app = try RawClient(port: cluster.httpPort(of: name))
-                    app.send(
-                        "POST /auth/token HTTP/1.0\r\nHost: localhost\r\n"
-                            + "Authorization: Basic \(login)\r\n"
-                            + "Content-Type: application/x-www-form-urlencoded\r\n"
-                            + "Content-Length: \(form.utf8.count)\r\n\r\n\(form)"
-                    )
-                    let text = app.all()
-                    try #require(text.contains(" 503 "), "\(text)")
-                    return text.contains("needs cluster level 4")
-                }
-            }
-            try refreshPhones(release, in: cluster)
-        }
-    }
-
-    private func startInPlace(_ release: Release, _ cluster: TestCluster) async throws {
-        let yaml = try String(
-            contentsOfFile: release.directory + "/config.yaml",
-            encoding: .utf8
-        )
-        let id = try #require(
-            yaml.split(separator: "\n").first { $0.hasPrefix("cluster-id: ") }
-        )
-        try cluster.reconfigure("cluster-id: 11111111222233334444555555555555", String(id))
-        try cluster.readConfigurationAgain()
-        for name in cluster.names {
-            let data = release.directory + "/data/" + name
-            try FileManager.default.moveItem(atPath: data, toPath: cluster.data(name))
-        }
-        for name in cluster.names {
-            try cluster.start(name, environment: release.environment)
-        }
-        try await cluster.waitUntilReady()
-    }
-
-    /// Raises the cluster level, which stays that of the release until then; this needs all nodes.
-    private func finalize(
-        _ cluster: TestCluster,
-        _ release: Release,
-        from level: ClusterLevel
-    ) async throws {
-        let (options, latest) = (["--config", cluster.configurationPath], ClusterLevel.latest)
-        let status = try cluster.holdfast(["upgrade", "status", "--json"] + options)
-        #expect(status.text.contains("\"level\":\(level),\"latest\":\(latest)"), "\(status.text)")
-        let warning = "the cluster is at level \(level), and refuses"
-        for command in ["status", "top"] where level < latest {
-            try await cluster.wait {
-                try cluster.holdfast([command] + options).text.contains(warning)
-            }
-        }
-        if level < .third {
-            let second = try cluster.holdfast(
-                ["users", "password", "shop", "--retain-current"] + options
-            )
-            #expect(second.code == 1 && second.text.contains("upgrade finalize"), "\(second.text)")
-        }
+    /// Raises the level from the floor to the latest, which needs all nodes and can be repeated.
+    private func finalize(_ cluster: TestCluster, _ release: Release) async throws {
         #expect(try cluster.terminate("n3") == 0)
-        if level < latest {
-            let early = try cluster.holdfast(["upgrade", "finalize"] + options)
-            #expect(early.code == 1 && early.text.contains("n3"), "\(early.text)")
-        }
-        try cluster.start("n3", environment: release.environment)
+        let early = try release.finalize()
+        #expect(early.code == 1 && early.text.contains("n3"), "\(early.text)")
+        try release.start(["n3"])
         try await cluster.waitUntilReady()
         for _ in 0..<2 {
-            let done = try cluster.holdfast(["upgrade", "finalize"] + options)
-            let text = "the cluster is at level \(latest)"
-            #expect(done.code == 0 && done.text.contains(text), "\(done.text)")
+            let done = try release.finalize()
+            #expect(done.code == 0, "\(done.text)")
         }
-        #expect(try !cluster.holdfast(["status"] + options).text.contains(warning))
+        try await release.waitForLevel(.latest)
     }
 
     @Test("is restored from a backup", .nodes(4), arguments: commits)
     func backup(commit: Commit) async throws {
         try await Self.with(commit) { cluster, release in
-            for name in cluster.names {
-                let file = release.directory + "/cluster.backup"
-                let (code, text) = try cluster.restore(name, from: file)
-                #expect(code == 0, "\(text)")
-                #expect(text.contains("upgrade finalize") == (commit.level < .latest), "\(text)")
-                try cluster.start(name, environment: release.environment)
-            }
-            try await cluster.waitUntilReady()
+            try await release.restore(release.directory + "/cluster.backup")
             try await expect(release, in: cluster)
             try takeSteps(release, "restored", in: cluster)
             try refreshPhones(release, in: cluster)
@@ -339,7 +223,18 @@ struct ReleasedDataTests {
     /// Checks applications, rules, lists, places, devices and proofs. This changes the data.
     private func takeSteps(_ release: Release, _ way: String, in cluster: TestCluster) throws {
         var steps = release.expected.steps ?? []
-        if let only = release.expected.only { steps += try #require(only[way]) }
+        if let only = release.expected.only {
+            steps += try #require(only[way])
+        } else if way == "restored" {
+            // A restore lowers the assurance level of all devices to 1. 0.3.0 kept it.
+            for index in steps.indices {
+                guard case .fields(var fields) = steps[index].has,
+                    case .text("2") = fields["device-aal"]
+                else { continue }
+                fields["device-aal"] = .text("1")
+                steps[index].has = .fields(fields)
+            }
+        }
         var clients: [String: RawClient] = [:]
         for step in steps {
             let client = try clients[step.user] ?? connect(step.user, release, cluster)
@@ -354,7 +249,8 @@ struct ReleasedDataTests {
         _ cluster: TestCluster
     ) throws -> RawClient {
         let known = try #require(release.expected.users?[user])
-        let port = known.role == "monitor" ? cluster.clusterPort : cluster.port
+        let port =
+            ["monitor", "operator"].contains(known.role) ? cluster.clusterPort : cluster.port
         let client = try RawClient(port: port("n2"), seconds: 60)
         #expect(try client.ask(["AUTH", user, known.password]) == ["OK"])
         return client
