@@ -213,18 +213,21 @@ test_program() {
         && realpath "$folder/release/$1"
 }
 
-# released_programs: prints the directory with the holdfastd of the last release, or of the commit HOLDFAST_RELEASE:
-# HOLDFAST_RELEASED_BIN, or one in .build-released, where it is built from git once. Fails if there is none.
-released_programs() {
-    local commit=${HOLDFAST_RELEASE:-61faa5b}
-    local tree=${HOLDFAST_RELEASED_BIN:-$ROOT/.build-released/$commit}
-    if [ ! -x "$tree/holdfastd" ]; then
-        [ -z "${HOLDFAST_RELEASED_BIN:-}" ] || { say "HOLDFAST_RELEASED_BIN=$tree has no holdfastd"; return 1; }
+# programs_of COMMIT [DIRECTORY]: prints a directory with the holdfastd and holdfast of a release: DIRECTORY, or one in
+# .build-released, where they are built from git once. Fails if there is none.
+programs_of() {
+    local commit=$1 tree=${2:-$ROOT/.build-released/$1} program
+    for program in holdfastd holdfast; do
+        [ ! -x "$tree/$program" ] || continue
+        [ -z "${2:-}" ] || { say "$tree has no $program"; return 1; }
         git -C "$ROOT" cat-file -e "$commit" 2>/dev/null || { say "the git history lacks commit $commit"; return 1; }
-        say "building $commit (the first build takes about ten minutes) ..."
+        say "building $program of $commit (the first build takes about ten minutes) ..."
         mkdir -p "$tree" && git -C "$ROOT" archive "$commit" | tar x -C "$tree" \
-            && (cd "$tree" && BUILD_DIR=../build build -c release --product holdfastd) >&2 \
-            && cp "$tree/../build/release/holdfastd" "$tree/" || return 1
-    fi
+            && (cd "$tree" && BUILD_DIR=../build build -c release --product "$program") >&2 \
+            && cp "$tree/../build/release/$program" "$tree/" || return 1
+    done
     realpath "$tree"
 }
+
+# released_programs: prints the directory with the programs of the last release.
+released_programs() { programs_of df66765 "${HOLDFAST_RELEASED_BIN:-}"; }

@@ -110,7 +110,7 @@ class Cluster:
 
     def add_user(self):
         """Nodes with `transport` serve other machines only if the cluster has users."""
-        command = [self.programs / "holdfast", "users", "add", "chaos", "--role", "operator", "--json"]
+        command = [self.members[0].programs / "holdfast", "users", "add", "chaos", "--role", "operator", "--json"]
         done = run(*command, "--config", self.config, check=False)
         if done.returncode == 0:
             Connection.login = ("chaos", json.loads(done.stdout)["password"])

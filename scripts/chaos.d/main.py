@@ -27,10 +27,10 @@ SCENARIOS = sorted(path.stem for path in (pathlib.Path(__file__).parent / "scena
 APART = pathlib.Path(__file__).parent / "apart"
 SHORT = ("crash_leader", "partition")
 SHORT_SECONDS = 10
-# Clients of each kind, and how many objects they share. Every other client uses HoldfastClient, except for those
-# that need level 3.
+# Clients of each kind, and how many objects they share. Every other client uses HoldfastClient, except for the
+# kinds in WITHOUT_LIBRARY.
 CLIENTS = {Register: (4, 3), List: (3, 2), Lock: (2, 1), Subject: (4, 3), Phone: (2, 2), Typed: (3, 2)}
-THIRD_LEVEL = (Phone, Typed)
+WITHOUT_LIBRARY = (Phone, Typed)
 # Completed operations in each second below which a run shows nothing.
 FLOOR = 10
 # Seconds by which the checkers let correct clocks of nodes and clients differ.
@@ -79,7 +79,7 @@ class Run:
         text = options.config.read_text() if options.config else SETTINGS
         wanted = settings(text + "\n", getattr(self.story, "SETTINGS", ""))
         # Successive seeds alternate, and so do the scenarios of one run.
-        if getattr(self.story, "LEVEL", 3) == 3 and (options.seed + SCENARIOS.index(self.name)) % 2:
+        if (options.seed + SCENARIOS.index(self.name)) % 2:
             wanted.setdefault("database-0", "database-0: together")
         spare = getattr(self.story, "SPARE", 0)
         cluster = Cluster(self.folder, options.programs, count, options.seed, options.seconds, wanted, spare)
@@ -87,19 +87,15 @@ class Run:
             self.story.prepare(cluster)
         with cluster, Library(cluster) as library:
             cluster.library = library
-            kinds = dict(CLIENTS)
-            if getattr(self.story, "LEVEL", 3) < 3:
-                kinds = {kind: counts for kind, counts in kinds.items() if kind not in THIRD_LEVEL}
-            else:
-                cluster.wait(lambda: set_policies(cluster.members[0].host, CLUSTER_PORT), "no policy can be set")
+            cluster.wait(lambda: set_policies(cluster.members[0].host, CLUSTER_PORT), "no policy can be set")
             history = History(self.folder / "history.jsonl")
-            objects = {kind: [kind() for _ in range(shared)] for kind, (_, shared) in kinds.items()}
+            objects = {kind: [kind() for _ in range(shared)] for kind, (_, shared) in CLIENTS.items()}
             objects["all"] = [each for some in list(objects.values()) for each in some]
             clients = []
-            for kind, (number, _) in kinds.items():
+            for kind, (number, _) in CLIENTS.items():
                 for each in range(number):
                     details = (len(clients), kind, objects, cluster, history)
-                    uses_library = each % 2 and kind not in THIRD_LEVEL
+                    uses_library = each % 2 and kind not in WITHOUT_LIBRARY
                     clients.append(LibraryClient(library, *details) if uses_library else Client(*details))
             problem = None
             try:

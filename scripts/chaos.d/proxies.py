@@ -1,6 +1,7 @@
 """Runs two `holdfast proxy`s, through which the clients of a scenario go, and checks pipelined counters behind them."""
 import contextlib
 import dataclasses
+import pathlib
 import random
 import subprocess
 import threading
@@ -53,13 +54,13 @@ class Counter:
 
 
 class Proxies:
-    def __init__(self, cluster: Cluster, stack: contextlib.ExitStack) -> None:
+    def __init__(self, cluster: Cluster, stack: contextlib.ExitStack, second: pathlib.Path) -> None:
         self.cluster, self.counters = cluster, [Counter(f"counter-{number}") for number in range(4)]
-        self.processes = [self.start(port, stack) for port in PORTS]
+        self.processes = [self.start(PORTS[0], cluster.programs, stack), self.start(PORTS[1], second, stack)]
 
-    def start(self, port: int, stack: contextlib.ExitStack) -> subprocess.Popen[bytes]:
+    def start(self, port: int, programs: pathlib.Path, stack: contextlib.ExitStack) -> subprocess.Popen[bytes]:
         cluster = self.cluster
-        command = [cluster.programs / "holdfast", "proxy", "--config", cluster.config, "--listen", str(port)]
+        command = [programs / "holdfast", "proxy", "--config", cluster.config, "--listen", str(port)]
         with open(cluster.folder / f"proxy-{port}.log", "w") as log:
             process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], stdout=log, stderr=log)
         stack.enter_context(process)
@@ -76,10 +77,11 @@ class Proxies:
 
 
 @contextlib.contextmanager
-def proxies(cluster: Cluster) -> Iterator[Proxies]:
+def proxies(cluster: Cluster, second: pathlib.Path | None = None) -> Iterator[Proxies]:
+    """`second` is a directory with another `holdfast` for the second proxy."""
     stop = threading.Event()
     with contextlib.ExitStack() as stack, ThreadPoolExecutor() as pool:
-        running = Proxies(cluster, stack)
+        running = Proxies(cluster, stack, second or cluster.programs)
         counting = [pool.submit(counter.count, PORTS[number % 2], stop) for number, counter in enumerate(running.counters)]
         cluster.proxy_ports = PORTS
         try:

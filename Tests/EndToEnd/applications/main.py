@@ -1,10 +1,9 @@
-"""Runs scripts/prove applications. Its argument is the directory with the holdfastd of the earlier release."""
+"""Runs scripts/prove applications."""
 import contextlib
 import os
 import pathlib
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -37,14 +36,12 @@ class Backends:
         location = f"{self.user}:{secret.read_text().strip()}@127.0.0.1:7201/{self.database}"
         (self.folder / "settings").write_text(code("Django").replace("127.0.0.1:6379", location))
         save_session_engine(self.folder)
-        # Today's example sends members that the earlier release refuses.
-        backend = subprocess.check_output(["git", "-C", ROOT, "show", "61faa5b:docs/examples/Phones/backend.py"])
-        (self.folder / "backend.py").write_bytes(backend)
         login = {"HOLDFAST_USER": self.user, "HOLDFAST_PASSWORD_FILE": str(secret), "PORT": str(8080 + self.database)}
         with (
             running(self.folder, 8000 + self.database, "gunicorn", "--bind", self.web.removeprefix("http://"),
                     "--pythonpath", ROOT / "Tests/EndToEnd/middlewares/apps", "django_app:application"),
-            running(self.folder, 8080 + self.database, "python3", "backend.py", env=os.environ | login),
+            running(self.folder, 8080 + self.database, "python3", ROOT / "docs/examples/Phones/backend.py",
+                    env=os.environ | login),
         ):
             yield
 
@@ -90,20 +87,14 @@ def expect_apart(first: Backends, second: Backends, *subjects: str) -> None:
             other.expect(401, subject, issuer=own)
 
 
-def upgrade(cluster: Cluster, shop: Backends) -> None:
+def move_into_application(cluster: Cluster, shop: Backends) -> None:
     shop.log_in("alice")
-    for node in reversed(NODES):
-        cluster.crash(node)
-        cluster.restart(node)
-        cluster.wait_until_ready()
-        shop.expect(200, "alice")
-    cluster.tool("upgrade finalize")
     cluster.tool("apps add shop --databases 1")
     cluster.tool("users move shop shop")
     # A database comes with its keys, but the sessions of SESSION commands stay in 'default'.
     expect(shop.log_in_phone("alice"), "the moved user cannot log a phone in")
     shop.expect(200, "alice")
-    say("upgraded; Django's login has moved into its application")
+    say("Django's login has moved into its application")
 
 
 def kill_leaders(cluster: Cluster, shop: Backends, blog: Backends) -> None:
@@ -160,11 +151,11 @@ def main() -> None:
     shop, blog = Backends(cluster, "shop", database=1), Backends(cluster, "blog", database=2)
     with contextlib.ExitStack() as stack:
         stack.callback(cluster.stop)
-        cluster.start(f"{sys.argv[1]}/holdfastd")
+        cluster.start()
         cluster.tool("policy set mobile --preset mobile")
         cluster.add_user("shop", "--role app")
         stack.enter_context(shop.running())
-        upgrade(cluster, shop)
+        move_into_application(cluster, shop)
         cluster.tool("apps add blog --databases 2")
         cluster.add_user("blog", "--role app --app blog")
         for database in 1, 2:

@@ -25,8 +25,6 @@ class Tally:
     user: User
     served: int = 0
     failed: int = 0
-    # Failed at a restart below cluster level 6, where the proxy cannot repeat a write.
-    in_doubt: int = 0
     logouts: int = 0
     lost_updates: int = 0
     revived: int = 0
@@ -101,13 +99,7 @@ def upgrade(cluster: Cluster, everybody: list[Tally]) -> None:
             tally.is_leaving = True
         cluster.recover(node)
         time.sleep(RETURN_SECONDS)
-        for tally in everybody:
-            if tally.failed:
-                tally.failed -= 1
-                tally.in_doubt += 1
     cluster.tool("upgrade finalize")
-    # The proxy then numbers its writes.
-    time.sleep(RETURN_SECONDS)
     crash(cluster, [cluster.master()], [], everybody)
 
 
@@ -129,5 +121,5 @@ def under_load(users: dict[str, list[User]], disturb: Callable[[list[Tally]], No
         future.result()
     for tally in everybody:
         tally.revived = sum(map(is_valid, tally.ended))
-    fields = ("served", "failed", "in_doubt", "logouts", "lost_updates", "revived")
+    fields = ("served", "failed", "logouts", "lost_updates", "revived")
     return {name: {field: sum(getattr(tally, field) for tally in tallies[name]) for field in fields} for name in users}

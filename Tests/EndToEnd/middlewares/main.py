@@ -251,8 +251,7 @@ class Run:
     def through_upgrade(self, names: list[str]) -> None:
         cluster = stores.Cluster(self.options.binaries, self.work / f"upgrade-{names[0]}", is_spread=False, can_cut=False)
         with cluster.running(self.options.released / "holdfastd"), contextlib.ExitStack() as stack:
-            # That release lists its members only for a monitor.
-            stack.enter_context(cluster.proxy(has_config=True))
+            stack.enter_context(cluster.proxy())
             for name in names:
                 with self.step("on the last release", name):
                     self.start_and_check(name, "released", stack, cluster)
@@ -304,7 +303,7 @@ def describe(result: dict[str, Any]) -> str:
         lines.append(f"replayed: {result['replies']} replies match")
     for phase in filter(result.get, ("crashes", "upgrade")):
         lines.append(
-            "{}: requests served {served}, failed {failed}, in doubt below level 6 {in_doubt}, logouts {logouts}, "
+            "{}: requests served {served}, failed {failed}, logouts {logouts}, "
             "lost updates {lost_updates}, undone logouts {revived}".format(phase, **result[phase])
         )
     lines.append(", ".join(f"{column}: {found}" for column, found in result.get("table", {}).items()))

@@ -98,13 +98,12 @@ class Cluster(Nodes):
             yield
 
     @contextlib.contextmanager
-    def proxy(self, has_config: bool = False) -> Iterator[None]:
+    def proxy(self) -> Iterator[None]:
         """Adds the user `web`, as whom the proxy logs in. The nodes then serve no client without a login."""
         self.password = json.loads(self.tool("users add web --role app --json"))["password"]
         (self.work / "password").write_text(self.password)
         (self.work / "ca.pem").write_text(self.tool("certs ca"))
-        cluster = f"--config {self.config.name}" if has_config else f"--node 127.0.0.1:{self.cluster_ports['n1']}"
-        options = f"{cluster} --ca ca.pem --user web --password-file password --share-login"
+        options = f"--node 127.0.0.1:{self.cluster_ports['n1']} --ca ca.pem --user web --password-file password --share-login"
         with running(self.work, ADDRESS, self.binaries / "holdfast", "proxy", "--listen", ADDRESS, *options.split()):
             yield
 

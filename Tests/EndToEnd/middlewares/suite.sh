@@ -30,8 +30,8 @@
 #   crashes    each node is killed in turn under twelve users per application, and then frozen, cut off and slowed while half
 #              of them log out. After each fault it is restarted. No request may fail, no other user be logged out, and no
 #              acknowledged update or logout be undone. It needs root, for a network of its own.
-#   upgrade    the same holds while nodes of the last release are upgraded in turn, and the level is raised. Before that,
-#              each restart may fail a user's write in flight. That release is built from git, or in HOLDFAST_RELEASED_BIN.
+#   upgrade    the same holds while nodes of the last release are upgraded in turn, and the level is raised. That release
+#              is built from git, or in HOLDFAST_RELEASED_BIN.
 #   spread     the replays and the race on four nodes with three replicas and a spread database
 #
 # Without names or phases it runs all, which takes about half an hour. These ports of 127.0.0.1 must be free: 16379,

@@ -11,7 +11,7 @@
 #   --check   starts nothing, and fails if a page has code that is neither run nor excluded with a reason
 #
 # Needs root or user namespaces. Commands, their output and the logs are in .holdfast/runbooks. HOLDFAST_BIN names a
-# directory with holdfastd and holdfast. 'upgrade' and 'fatal-entry' begin with the holdfastd of release 0.2.0: from the
+# directory with holdfastd and holdfast. 'upgrade' begins with the holdfastd of the last release: from the
 # directory HOLDFAST_RELEASED_BIN, or built from git. 'backup.object_store' needs rclone and SeaweedFS: from PATH, or else
 # from conda-forge, with micromamba.
 # Exit codes: 0 passed, 1 failed, 2 wrong arguments.
@@ -21,7 +21,7 @@
 need openssl redis-tools
 selected=$("$PYTHON" "$SUITE/main.py" --list "$@")
 released=
-case $selected in *upgrade.* | *fatal-entry.*) released=$(HOLDFAST_RELEASE=e0f48ce released_programs) ;; esac
+case $selected in *upgrade.*) released=$(released_programs) ;; esac
 if [[ $selected == *backup.object_store* ]]; then
     need_conda rclone
     need_conda weed seaweedfs

@@ -13,7 +13,7 @@ from typing import Any
 
 from harness import ROOT, say
 from resp import fields
-from store import NODES, Store, expect, time_request, try_old_leaders, try_ports
+from store import NODES, Store, expect, time_request, try_ports
 from websockets import connect  # type: ignore
 
 SERVER = str(ROOT / "docs/examples/Sockets/server.py")
@@ -140,7 +140,6 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/prove sockets")
     parser.add_argument("--short", action="store_true")
     parser.add_argument("--sockets", type=int)
-    parser.add_argument("--old")
     options = parser.parse_args()
     count = options.sockets or (SUBJECTS if options.short else 5000)
     if count < SUBJECTS:
@@ -149,12 +148,9 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix=".build-sockets-", dir=ROOT) as work:
         store = Store(pathlib.Path(work))
         try:
-            store.set_up(options.old)
-            if options.old:
-                try_old_leaders(store)
-            else:
-                try_ports(store)
-                try_sockets(store, count, options.short)
+            store.set_up()
+            try_ports(store)
+            try_sockets(store, count, options.short)
         except Exception:
             store.explain_failure()
             raise

@@ -48,8 +48,8 @@ class Store(Nodes):
         self.add_user("operator")
         self.tool("policy", "end", "default", "--user", "operator", "--password-file", str(self.work / "operator"))
 
-    def set_up(self, programs: str | None) -> None:
-        self.start(f"{programs or self.binaries}/holdfastd")
+    def set_up(self) -> None:
+        self.start()
         # Under this rule, a check with the handshake's id would end a rotated session.
         self.tool("policy", "set", "default", "--reuse", "end")
         self.add_user("app")
@@ -123,13 +123,3 @@ def time_request(store: Store, handles: list[str]) -> None:
             times.append(time.monotonic() - start)
             expect([entry[1] for entry in client.read()], handles, "the handles of a reply")
     say(f"ok: a request with {len(handles)} handles takes {1000 * sorted(times)[2]:.1f} ms (median)")
-
-
-def try_old_leaders(store: Store) -> None:
-    store.crash("n1")
-    store.restart("n1")
-    handles, entries = sample(store)
-    for found in store.ask([["ALIVE", *handles], ["ALIVE", "TOUCH", *handles]]):
-        others = [entry for entry, wanted in zip(found, entries, strict=True) if entry != wanted]
-        expect(set(others), {"OLDLEVEL"}, "the entries of old leaders")
-        say(f"ok: {len(others)} of {len(found)} entries are OLDLEVEL, and the others are right")

@@ -1,10 +1,8 @@
 """Three nodes of the last release are upgraded, get `replicas`, and grow to six."""
 from cluster import Cluster
-from releases import released_level
 
 SPARE = 3
 SETTINGS = "groups: 6\nsnapshot: {entries: 200, trailing: 20}"
-LEVEL = released_level()
 
 
 def prepare(cluster: Cluster) -> None:
@@ -12,6 +10,7 @@ def prepare(cluster: Cluster) -> None:
 
 
 def run(cluster: Cluster) -> None:
+    cluster.releases.first_level()
     for node in cluster.members:
         cluster.sleep(1)
         cluster.releases.upgrade(node)

@@ -1,11 +1,13 @@
 """The runbooks for damaged and full disks, full memory, and an entry at which the nodes die."""
+import pathlib
 import re
+import resource
 import shutil
 import signal
 import subprocess
 import uuid
 
-from machines import Cluster
+from machines import Cluster, Node
 from pages import inline, runbook
 from shell import expect, wait
 
@@ -69,6 +71,10 @@ def raise_limit(cluster: Cluster, memory: str, clients: str) -> None:
     expect(all(f"{name}:" in info for name in ("used_memory", "mem_clients_normal", "evicted_clients")), "the fields of INFO")
 
 
+def address_space(node: Node) -> int:
+    return int(pathlib.Path(f"/proc/{node.process.pid}/statm").read_text().split()[0]) * resource.getpagesize()
+
+
 @runbook("fatal-entry", "fatal-entry#Skip the command")
 def skip_command(cluster: Cluster, sample: str, setting: str, check: str) -> None:
     message = cluster.shell.use(sample).split("] ")[1].rstrip(". ")
@@ -82,16 +88,16 @@ def skip_command(cluster: Cluster, sample: str, setting: str, check: str) -> Non
                 cluster.start(node)
         return re.findall(rf"skip=(\S+) .*{re.escape(message)}", "".join(node.log.read_text() for node in cluster.nodes))
 
-    # Release 0.2.0 accepts a transaction that creates 2 GB of values.
-    cluster.programs, cluster.limits = cluster.released, f"--as={700 << 20}"
     cluster.begin("timing: {election: 2s}")
-    writes = [["SETRANGE", f"large-{n}", "1048575", "x"] for n in range(2000)]
+    # The nodes have enough memory for their work so far, but not for a transaction that creates 90 MiB of values.
+    cluster.limits = f"--as={max(map(address_space, cluster.nodes)) + (32 << 20)}"
+    cluster.restart_each()
+    writes = [["SETRANGE", f"large-{n}", "1048575", "x"] for n in range(90)]
     try:
         cluster.client.ask_all(cluster.host, [["MULTI"], *writes, ["EXEC"]])
     except OSError as error:
         wait(lambda: any(node.process.poll() for node in cluster.nodes), f"a node dies after '{error}'")
     cluster.stop(*cluster.nodes, by=signal.SIGKILL)
-    cluster.programs = cluster.shell.programs
     skip = wait(restart_until_logged, f"a node logs '{message}'")[0]
     cluster.stop(*cluster.nodes)
     cluster.configure(re.sub(r"\[.*\]", f"[{skip}]", cluster.shell.use(setting)))

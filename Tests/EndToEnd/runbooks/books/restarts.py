@@ -3,13 +3,13 @@ import subprocess
 
 from clients import CLUSTER_PORT
 from machines import Cluster
-from pages import runbook
+from pages import inline, runbook
 from resp import fields
 from shell import expect, wait
 
 
-@runbook("upgrade#Install a new release", "upgrade")
-def new_release(cluster: Cluster, finalize: str, status: str, _can_stop: str, _kill: str, _start: str, _ready: str) -> None:
+@runbook("upgrade")
+def new_release(cluster: Cluster, _can_stop: str, _kill: str, _start: str, _ready: str) -> None:
     def are_final() -> list[bool]:
         replies = [cluster.client.ask(node.host, "HOLDFAST", "UPGRADE", "STATUS", port=CLUSTER_PORT) for node in cluster.nodes]
         return [each["level"] == each["understands"] for each in map(fields, replies)]
@@ -20,11 +20,13 @@ def new_release(cluster: Cluster, finalize: str, status: str, _can_stop: str, _k
         cluster.start(first)
         cluster.programs = cluster.shell.programs
 
+    status, hold, finalize = (inline("upgrade", f"holdfast upgrade {verb}") for verb in ("status", "hold", "finalize"))
     first = cluster.nodes[0]
     cluster.programs = cluster.released
     cluster.begin()
     cluster.programs = cluster.shell.programs
     cluster.restart_each()
+    cluster.run(hold)
     expect(not any(are_final()), "the level stays until 'finalize'")
     cluster.use()
     restart_with_previous()
