@@ -51,6 +51,7 @@ extension NodeReport {
 
     /// Further fields of the section `Holdfast`, which are left out while they have their default.
     private static let occasionalFields = [
+        Field("level_lowest", \.lowestLevel),
         Field("level_rises_in_seconds", \.upgradeInSeconds), Field("level_held", \.isUpgradeHeld),
         Field("outdated_peers", \.outdatedPeers), Field("at_rest_keys", \.atRestKeys),
         Field("transport_keys", \.transportKeys),

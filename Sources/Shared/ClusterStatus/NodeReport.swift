@@ -17,6 +17,8 @@ package struct NodeReport: Sendable {
     package var version = ""
     /// The level of group 0, and the highest that the node supports.
     package var levels = (active: 0, supported: 0)
+    /// The lowest level of the node's groups, while that differs from the level of group 0.
+    package var lowestLevel: Int?
     /// The time until the node consents to a higher level; `nil` if no rise is pending.
     package var upgradeInSeconds: Int?
     /// Whether the operator keeps the level from rising by itself.

@@ -56,6 +56,8 @@ extension NodeContext {
         report.isPlaced = board.isPlaced
         let groups = board.snapshot()
         report.levels = (Int(groups[0].level.rawValue), Int(ClusterLevel.latest.rawValue))
+        report.lowestLevel = groups.filter { !$0.isAbsent && $0.level < groups[0].level }
+            .map { Int($0.level.rawValue) }.min()
         if admissions.level < .latest {
             let schedule = rise.schedule
             report.upgradeInSeconds = schedule.isCounting ? schedule.secondsLeft : nil

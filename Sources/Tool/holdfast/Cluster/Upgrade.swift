@@ -4,8 +4,10 @@
 
 import ArgumentParser
 import Bytes
+import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
+import HoldfastWire
 import NodeBasics
 
 struct Upgrade: AsyncParsableCommand {
@@ -26,15 +28,13 @@ struct UpgradeOptions: ParsableArguments {
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
-    /// Returns the status of all nodes, and the level to which `finalize` would raise the cluster.
     /// Ends the process if no node answers.
-    func fetchStatus(_ cluster: KnownCluster) async -> (status: UpgradeStatus, target: UInt64) {
-        let status = await UpgradeStatus.fetch(from: cluster)
-        guard let target = status.target else {
-            let problems = status.nodes.map { "\($0.name): \($0.problem ?? "no answer")" }
-            fail(.unavailable("no node answers: \(problems.joined(separator: "; "))"))
-        }
-        return (status, target)
+    fileprivate func fetch() async -> (KnownCluster, Levels) {
+        let cluster = await cluster.connect().withAllMembers()
+        let levels = Levels(status: await ClusterStatus.fetch(cluster))
+        guard levels.answering.isEmpty else { return (cluster, levels) }
+        let problems = levels.status.nodes.map { "\($0.name): \($0.problem?.description ?? "")" }
+        fail(.unavailable("no node answers: \(problems.joined(separator: "; "))"))
     }
 }
 
@@ -47,18 +47,13 @@ struct UpgradeStatusCommand: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let cluster = await options.cluster.connect().withAllMembers()
-        let (status, target) = await options.fetchStatus(cluster)
-        let reports = await ClusterStatus.fetch(cluster)
-        let pending = reports.pendingUpgrade
-        guard !options.json else { return printOutput(json: status.json(pending)) }
-        let rows = status.nodes.map { node in
-            [node.name]
-                + (node.levels.map { ["\($0.lowestActive)", "\($0.highestSupported)"] }
-                    ?? ["-", node.problem ?? "no answer"])
+        let (_, levels) = await options.fetch()
+        guard !options.json else { return printOutput(json: levels.json) }
+        let rows = levels.status.nodes.map { node in
+            node.problem.map { [node.name, "-", "\($0)"] }
+                ?? [node.name, "\(node.level)", "\(node.levels.supported)"]
         }
-        let advice = reports.outdatedNodes.first ?? status.advice(target, pending)
-        printOutput(columns([["node", "level", "understands"]] + rows) + ["", advice])
+        printOutput(columns([["node", "level", "understands"]] + rows) + ["", levels.advice])
     }
 }
 
@@ -72,27 +67,38 @@ struct UpgradeHold: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let cluster = await options.cluster.connect().withAllMembers()
-        let (status, target) = await options.fetchStatus(cluster)
-        guard target > ClusterLevel.floor.rawValue else {
+        let (cluster, levels) = await options.fetch()
+        guard levels.target > ClusterLevel.floor.rawValue else {
             throw CommandFailure(
                 "no node runs the new release: upgrade one, and repeat this. The format stays "
                     + "for a day after the last node's upgrade"
             )
         }
-        guard let level = status.level, level < target, !status.isPartial else {
-            throw CommandFailure("the format has risen to \(target): there is no way back to hold")
+        guard !levels.hasRisen else {
+            throw CommandFailure("the format has risen to \(levels.target): there is no way back")
         }
-        do {
-            let holders = try await status.hold(cluster)
-            printOutput(
-                ["level": .number(level), "heldBy": .list(holders.map(JSON.text))],
-                if: options.json,
-                else: "the format stays at \(level) until 'holdfast upgrade finalize'"
-            )
-        } catch {
-            throw CommandFailure("the format is not held: \(error)")
+        // One is enough: the level rises only if all consent, and the others adopt the hold.
+        var (holders, problem) = ([String](), "")
+        for node in cluster.nodes where !levels.blocking.contains(where: { $0.id == node.number }) {
+            do {
+                let reply = try await NodeProbe.send(
+                    node,
+                    ["HOLDFAST", "UPGRADE", "HOLD"],
+                    using: cluster.encryption,
+                    timeout: .seconds(10)
+                )
+                if let error = reply.asError { throw ProbeError(error) }
+                holders.append(node.name)
+            } catch {
+                problem = "\(node.name): \(error)"
+            }
         }
+        guard !holders.isEmpty else { throw CommandFailure("the format is not held: \(problem)") }
+        printOutput(
+            ["level": .number(levels.lowest), "heldBy": .list(holders.map(JSON.text))],
+            if: options.json,
+            else: "the format stays at \(levels.lowest) until 'holdfast upgrade finalize'"
+        )
     }
 }
 
@@ -109,21 +115,25 @@ struct UpgradeFinalize: AsyncParsableCommand {
     @OptionGroup var options: UpgradeOptions
 
     func run() async throws {
-        let cluster = await options.cluster.connect().withAllMembers()
-        let (status, target) = await options.fetchStatus(cluster)
-        if status.level != target {
-            guard status.blockingNodes.isEmpty else {
-                throw CommandFailure(status.advice(target))
-            }
+        let (cluster, levels) = await options.fetch()
+        let target = levels.target
+        if levels.blocking.isEmpty {
             do {
-                for name in try await status.finalize(cluster) {
-                    reportError(
-                        "warning: \(name) has not reached the level yet; see 'holdfast status'"
-                    )
-                }
+                _ = try await cluster.administer(["UPGRADE", "FINALIZE"], timeout: .seconds(30))
             } catch {
                 throw CommandFailure("\(error)")
             }
+            // Followers report the level a moment later. A node that lags does not undo the step.
+            let lagging = await poll(for: .seconds(5)) {
+                await ClusterStatus.fetch(cluster).nodes.filter { $0.level < target }
+            } until: {
+                $0.isEmpty
+            }
+            for name in lagging.map(\.name) {
+                reportError("warning: \(name) has not reached the level yet; see 'holdfast status'")
+            }
+        } else if levels.lowest < target {
+            throw CommandFailure(levels.advice)
         }
         printOutput(
             ["level": .number(target)],
@@ -133,38 +143,56 @@ struct UpgradeFinalize: AsyncParsableCommand {
     }
 }
 
-extension UpgradeStatus {
-    /// Describes the state of the upgrade and the operator's next step.
-    fileprivate func advice(_ target: UInt64, _ pending: PendingUpgrade? = nil) -> String {
-        let level = level ?? 1
-        if level == target { return "The cluster is at level \(target): there is nothing to do." }
-        if isPartial {
-            return "Some groups are at level \(target), others at \(level): no node can return to "
-                + "the earlier release. Run 'holdfast upgrade finalize' until all are at \(target)."
+extension NodeReport {
+    /// The level that all groups of the node have reached.
+    fileprivate var level: Int { lowestLevel ?? levels.active }
+}
+
+/// The levels of the nodes that answer.
+private struct Levels {
+    let status: ClusterStatus
+
+    var answering: [NodeReport] { status.nodes.filter { $0.problem == nil } }
+    var lowest: Int { answering.map(\.level).min() ?? 0 }
+    /// The highest level that any node supports.
+    var target: Int { answering.map(\.levels.supported).max() ?? 0 }
+    var hasRisen: Bool { answering.contains { $0.levels.active == target } }
+    /// The nodes that do not support `target`, or do not answer.
+    var blocking: [NodeReport] { status.nodes.filter { $0.levels.supported < target } }
+
+    /// The state of the upgrade, and the operator's next step.
+    var advice: String {
+        if let outdated = status.outdatedNodes.first { return outdated }
+        if lowest == target { return "The cluster is at level \(target): there is nothing to do." }
+        if hasRisen {
+            return "Some groups are at level \(target), others at \(lowest): no node can return to "
+                + "the earlier release. The others follow once all nodes run."
         }
-        guard blockingNodes.isEmpty else {
-            let names = blockingNodes.map(\.name).joined(separator: ", ")
-            return "The cluster stays at level \(level) until all nodes run and support level "
+        guard blocking.isEmpty else {
+            let names = blocking.map(\.name).joined(separator: ", ")
+            return "The cluster stays at level \(lowest) until all nodes run and support level "
                 + "\(target). Upgrade or start \(names), or remove them from the cluster and from "
                 + "the configuration."
         }
-        if let pending, pending.state != .waiting { return "T\("\(pending)".dropFirst())." }
-        return "The cluster is at level \(level). 'holdfast upgrade finalize' raises it to "
-            + "\(target); after that no node can return to the earlier release."
+        guard let pending = status.pendingUpgrade, pending.state != .waiting else {
+            return "The cluster is at level \(lowest). 'holdfast upgrade finalize' raises it to "
+                + "\(target); after that no node can return to the earlier release."
+        }
+        return "All nodes support \(target), and \(pending)."
     }
 
-    fileprivate func json(_ pending: PendingUpgrade?) -> JSON {
-        let nodes = nodes.map { node -> JSON in
-            let levels: JSON? = node.levels.map {
-                ["level": .number($0.lowestActive), "understands": .number($0.highestSupported)]
-            }
-            return ["name": .text(node.name)]
-                + (levels ?? ["problem": .text(node.problem ?? "no answer")])
+    var json: JSON {
+        let nodes = status.nodes.map { node -> JSON in
+            ["name": .text(node.name)]
+                + (node.problem.map { ["problem": .text("\($0)")] }
+                    ?? [
+                        "level": .number(node.level), "understands": .number(node.levels.supported),
+                    ])
         }
         return [
-            "level": .number(level ?? 1), "latest": .number(target ?? 1), "nodes": .list(nodes),
-            "held": .flag(pending?.state == .held),
-            "risesInSeconds": .number(pending?.seconds),
+            "level": .number(lowest), "latest": .number(target), "nodes": .list(nodes),
+            "held": .flag(answering.contains(where: \.isUpgradeHeld)),
+            "risesInSeconds": .number(status.pendingUpgrade?.seconds),
         ]
     }
 }
