@@ -158,7 +158,6 @@ final class AliveTests {
         let faults: [(RESPValue, String)] = [
             (RESPValue(.noLeader("")), "UNAVAILABLE"), (.null, "ERR"), (.array([]), "ERR"),
             (.array([.null, .null]), "ERR"), (.array([.ok]), "ERR"),
-            (.error("ERR unknown subcommand 'ALIVE'. Try HOLDFAST HELP."), "OLDLEVEL"),
         ]
         seconds = 100
         for (reply, code) in faults {

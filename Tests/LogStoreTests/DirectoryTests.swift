@@ -53,7 +53,7 @@ struct DirectoryTests {
             let writer = try first.snapshots.writer(of: group, at: mark)
             for section in testSections(group, mark) { try writer.append(section[...]) }
             try writer.finish(level: level)
-            #expect(try format() == "format 12")
+            #expect(try format() == "format 13")
         }
         try first.close()
         let second = try start(directory)

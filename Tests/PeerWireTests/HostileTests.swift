@@ -229,7 +229,7 @@ struct HostileTests {
         var random = SplitMix64(23)
         var errors = 0
         var decoded = 0
-        for _ in 0..<40_000 {
+        for _ in 0..<60_000 {
             let kind = UInt8(2 + random.below(2))
             var buffer = crafted(version: kind == 2 ? 1 : 7, kind: kind) { writer in
                 if kind == 2 { head(&writer, tag: UInt8(random.below(14))) }

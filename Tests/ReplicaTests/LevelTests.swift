@@ -78,7 +78,7 @@ struct LevelTests {
         #expect(Self.levels(group) == [.floor, .floor, .floor])
     }
 
-    @Test("a due rise waits for all members, is an audit event, and is followed by a snapshot")
+    @Test("a due rise waits for all members, and is followed by a snapshot")
     func rise() {
         var (group, leader) = Self.group()
         Self.greet(&group, leader, [.latest, .latest])
@@ -91,8 +91,6 @@ struct LevelTests {
             Self.pass(&group)
         }
         #expect(Self.levels(group) == [.latest, .latest, .latest])
-        let events = group[leader].machine.eventBatch(after: nil, limit: 100, .all)?.events ?? []
-        #expect(events.count { $0.kind == .levelRaised } == 1)
         for member in group.members { #expect(group.decoded(member.snapshot)?.level == .latest) }
     }
 

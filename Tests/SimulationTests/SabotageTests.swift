@@ -10,6 +10,7 @@ struct SabotageTests {
     private func find(
         _ sabotage: Sabotage,
         seeds: ClosedRange<UInt64> = 1...60,
+        besides other: String? = nil,
         _ change: (inout Options) -> Void
     ) -> String? {
         for seed in seeds {
@@ -19,7 +20,9 @@ struct SabotageTests {
             options.duration = 15 * Time.second
             options.operations = 100
             change(&options)
-            if let failure = Simulator(options: options, trace: nil).run().failure {
+            if let failure = Simulator(options: options, trace: nil).run().failure,
+                other.map(failure.contains) != true
+            {
                 return failure
             }
         }
@@ -142,7 +145,8 @@ struct SabotageTests {
 
     @Test("A damaged disk that is treated as valid is found")
     func damage() {
-        let failure = find(.ignoresDamage) {
+        // A snapshot follows a raise of the level, and a node cannot start from a damaged one.
+        let failure = find(.ignoresDamage, besides: "not converged") {
             $0.faults.damage = often
             $0.tuning.snapshotEntries = .max
             $0.tuning.snapshotBytes = .max

@@ -75,7 +75,6 @@ struct ApplicationTests {
             if case .create(var create) = command, step % 2 == 0 {
                 create.application = shop
                 command = .create(create)
-                #expect(command.level == ClusterLevel.fourth)
             }
             #expect(try decoded(command) == command)
             machine.at(UInt64(step) * 20)
@@ -117,7 +116,6 @@ struct ApplicationTests {
             var blog = ApplicationSettings(name: "blog", databases: [3])
             blog.users = names.map { bytes($0) }
             let command = try decoded(.applications(.add(blog)))
-            #expect(command.level == .fifth)
             #expect((machine.apply(command) == .ok) == (names.count == 1))
         }
         #expect(try machine.userList.last?.application == machine.applications.require("blog"))

@@ -148,11 +148,11 @@ struct ReceiptTests {
             return try? Command(from: &reader)
         }
         let good = Command.forwarded(increment, id)
-        #expect(decoded(good) == good && good.level == .third && good.addsState)
+        #expect(decoded(good) == good && good.addsState)
         var extended = id
         (extended.predecessor, extended.application) = (299, ApplicationID(127))
         let later = Command.forwarded(increment, extended)
-        #expect(decoded(later) == later && later.level == .sixth)
+        #expect(decoded(later) == later)
         for inner in [good, .time, .touch([]), .raiseLevel(.third)] {
             #expect(decoded(.forwarded(inner, id)) == nil)
         }

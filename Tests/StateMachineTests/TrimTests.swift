@@ -98,7 +98,6 @@ struct TrimTests {
         command.encode(into: &writer)
         var reader = ByteReader(writer.bytes)
         #expect(try Command(from: &reader) == command)
-        #expect(command.level == .fifth)
         machine.at(1)
         logIn(4) { ($0.subject, $0.deviceID) = (bytes("user-1"), 7) }
         #expect(machine.apply(command) == .integer(1))

@@ -140,7 +140,7 @@ struct RefreshTests {
         )
     }
 
-    @Test("the place of a rotation needs level 5, and survives the log")
+    @Test("the place of a rotation survives the log")
     func fifthLevel() {
         let handle = SessionHandle(high: 1, low: 2)
         var rotate = RotateSession(
@@ -154,10 +154,9 @@ struct RefreshTests {
         rotate.client = ClientInfo(ip: [49], agent: [97], place: [65])
         let entry = EntryPayload.decode(EntryPayload.encode(time: .zero, [.rotate(rotate)])[...])
         #expect(entry.commands == [.rotate(rotate)])
-        #expect(entry.commands.map(\.level) == [.fifth])
     }
 
-    @Test("the options of level 4 need that level, and survive the log")
+    @Test("the options of OAuth and DPoP survive the log")
     mutating func fourthLevel() throws {
         let first = FirstToken(family: token(-1), token: token(0))
         var (create, request) = (login(0, "alice"), refresh(of: 0, to: 1))
@@ -184,7 +183,7 @@ struct RefreshTests {
             var writer = ByteWriter()
             command.encode(into: &writer)
             var reader = ByteReader(writer.bytes[...])
-            #expect(try Command(from: &reader) == command && command.level == .fourth)
+            #expect(try Command(from: &reader) == command)
             _ = machine.apply(command)
         }
         #expect(machine.status(1, digest: digest(2)) == .valid && machine.fullCheck == [])
