@@ -83,6 +83,9 @@ final class Process: SimulatedReactor {
     /// Whether the reads of the latest turn were served as a follower.
     var isFollowerReading = false
 
+    /// The time of the last turn that it ended as the leader.
+    var ledAt: UInt64?
+
     var knownPeers: KnownPeers
     var connected = ConnectedPeers()
     /// The connection state of each peer: its accepted epoch and the encoder for messages to it.

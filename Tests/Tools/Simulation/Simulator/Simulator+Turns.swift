@@ -196,6 +196,7 @@ extension Simulator {
         let isWhole = process.group.isDirty
         var next: TurnPhase? = .requests
         while let phase = next { next = process.core.run(phase) }
+        if process.replica.isLeader { process.ledAt = now }
         if !isWhole { checkShortTurn(node, process) }
         if isWhole, process.replica.isLeader { checkStamp(process.replica.time, of: node) }
         if process.replica.machine.level > process.knownPeers.level {
@@ -283,10 +284,10 @@ extension Simulator {
         _ process: Process
     ) {
         guard var request = process.requests.removeValue(forKey: token) else { return }
+        let mayHaveTouched = request.work.isValidate && process.ledAt ?? 0 >= request.submittedAt
         switch answer {
         case .applied(.refused(.forgotten)), .applied(.refused(.overtaken)):
             sendReply(.unknown, to: request)
-        case .levelTooLow where request.forwardID != nil: sendReply(.noLeader, to: request)
         case .applied(.refused(.keysChanged)):
             counts[.scriptConflicts] += 1
             sendReply(.overloaded, to: request)
@@ -304,6 +305,9 @@ extension Simulator {
             request.unloggedUse = validation.unloggedUse
             let reply = request.work.reply(to: validation)
             checkReadAndQueueReply(reply, to: request, validUntil, node, process)
+        // A leader that steps down does not wait for the fate of a validation's touch.
+        case .redirect where mayHaveTouched, .noLeader where mayHaveTouched:
+            sendReply(.unknown, to: request)
         case .redirect(let leader): sendReply(.redirect(leader), to: request)
         case .noLeader: sendReply(.noLeader, to: request)
         case .overloaded, .refused: sendReply(.overloaded, to: request)
