@@ -61,6 +61,7 @@ struct ConfigurationTests {
             errorText("groups: 8", "groups: 8\ngateway: {\(text)}") ?? "none"
         }
         #expect(problem("oauth: on, public-url: 'HTTPS://[::1]:8443/api/'") == "none")
+        #expect(problem("oauth: False") == "none" && problem("oauth: true") == problem("oauth: on"))
         #expect(problem("bound-cookies: on").contains("needs gateway.public-url"))
         for url in ["a.example", "ftp://a", "https://", "https://u@a", "https://a/;b", "https://ä"]
         {
@@ -322,8 +323,8 @@ struct ConfigurationTests {
             ),
             (
                 "tick: 20ms", "tick: 20",
-                "c.yaml:5: 'timing.tick' must be a duration from 5ms to 1000ms, such as "
-                    + "'50ms' or '5s'"
+                "c.yaml:5: 'timing.tick' needs units, the largest first, as in '50ms', '5s' or "
+                    + "'1m30s'"
             ),
             (
                 "tick: 20ms", "tock: 20ms",
@@ -425,8 +426,7 @@ struct ConfigurationTests {
             ),
             (
                 "tick: 20ms", "disk-stall: 50ms",
-                "c.yaml:5: 'timing.disk-stall' must be a duration from 100ms to 600000ms, such as "
-                    + "'50ms' or '5s'"
+                "c.yaml:5: 'timing.disk-stall' must be from 100ms to 600000ms"
             ),
         ]
     )

@@ -72,6 +72,7 @@ struct ClusterVerdictTests {
         arguments: [
             (["1 2 outdated_peers:3", "1 2", "down"], "n3"),
             (["1 2 outdated_peers:3,9", "1 2", "1 2"], "n3, node 9"),
+            (["1 2", "1 2", "1 2 holdfast_version:0.5.0 level:5 level_max:6"], "n3"),
             (
                 ["1 2", "1 2 holdfast_version:0.4.0 level_max:5", "1 2 holdfast_version:0.1.0"],
                 "n2, n3"
@@ -83,7 +84,8 @@ struct ClusterVerdictTests {
         let reason = try #require(status.notReadyReasons.first)
         #expect(reason.hasPrefix("\(names): runs a release") && reason.contains("stop all nodes"))
         #expect(ClusterVerdict(status).level == .warning)
-        #expect(self.status(["1 2", "1 2", "1 2 holdfast_version:0.5.0 level_max:6"]).isReady)
+        let replaying = "1 2 holdfast_version:0.5.0 level:1 level_max:6"
+        #expect(self.status(["1 2 level:6", "1 2", replaying]).isReady)
     }
 
     @Test("an application that is nearly full on any current node is a warning")

@@ -131,7 +131,8 @@ package struct YAMLMapping {
         -> String?
     {
         guard let text = try text(key) else { return nil }
-        guard !words.contains(text.lowercased()) else { return text.lowercased() }
+        let spellings = [text.lowercased(), Self.switches[text.lowercased()]]
+        if let word = words.first(where: spellings.contains) { return word }
         let others = words.dropLast().joined(separator: "', '")
         throw error(key, "must be '\(others)' or '\(words[words.count - 1])', not '\(text)'")
     }
@@ -202,14 +203,11 @@ package struct YAMLMapping {
         in range: ClosedRange<Int>
     ) throws(ConfigurationError) -> Int? {
         guard let text = try text(key) else { return nil }
-        guard let span = TimeSpan(text), span.hasUnit || span.milliseconds == 0,
-            range.contains(span.milliseconds)
-        else {
-            throw error(
-                key,
-                "must be a duration from \(range.lowerBound)ms to \(range.upperBound)ms, such as "
-                    + "'50ms' or '5s'"
-            )
+        guard let span = TimeSpan(text), span.hasUnit || span.milliseconds == 0 else {
+            throw error(key, "needs units, the largest first, as in '50ms', '5s' or '1m30s'")
+        }
+        guard range.contains(span.milliseconds) else {
+            throw error(key, "must be from \(range.lowerBound)ms to \(range.upperBound)ms")
         }
         return span.milliseconds
     }
@@ -273,13 +271,10 @@ package struct YAMLMapping {
 
     /// Reads `true` or `false`; `nil` if the key is absent.
     package mutating func flag(_ key: String) throws(ConfigurationError) -> Bool? {
-        switch try text(key)?.lowercased() {
-        case nil: nil
-        case "true", "yes", "on": true
-        case "false", "no", "off": false
-        default: throw error(key, "must be 'on' or 'off', or 'true' or 'false'")
-        }
+        try choice(key, of: ["on", "off"]).map { $0 == "on" }
     }
+
+    private static let switches = ["true": "on", "yes": "on", "false": "off", "no": "off"]
 
     /// Throws an error for the first key without a value, such as a template leaves.
     package func requireValues() throws(ConfigurationError) {

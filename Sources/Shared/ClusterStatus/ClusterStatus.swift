@@ -30,7 +30,7 @@ package struct ClusterStatus: Sendable {
             let refusers = self.nodes.filter { $0.refuses.contains(node.id) }.map(\.name)
             self.nodes[index].refusedBy = refusers
             self.nodes[index].isOutdated =
-                node.runsRetiredRelease || nodes.contains { $0.outdatedPeers.contains(node.id) }
+                runsRetiredRelease(node) || nodes.contains { $0.outdatedPeers.contains(node.id) }
         }
     }
 

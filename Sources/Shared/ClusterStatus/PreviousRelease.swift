@@ -2,16 +2,22 @@
 
 import Bytes
 
-extension NodeReport {
-    /// Whether the node answers, and runs a release before the previous one.
-    var runsRetiredRelease: Bool {
-        !version.isEmpty && levels.supported < ClusterLevel.floor.rawValue
+extension ClusterStatus {
+    /// Whether a node answers, and runs a release before the previous one, or the previous one
+    /// without its `finalize`.
+    func runsRetiredRelease(_ node: NodeReport) -> Bool {
+        let floor = Int(ClusterLevel.floor.rawValue)
+        guard !node.version.isEmpty, node.levels.supported <= floor else { return false }
+        // A node that has just started is still replaying the earlier levels.
+        return node.levels.supported < floor
+            || !node.isAwaitingUsers && hasAllLeaders
+                && nodes.allSatisfy { $0.levels.active < floor }
     }
 }
 
 extension ProbeError {
     static let outdated = ProbeError(
         "runs a release before 0.5.0, or 0.5.0 without 'upgrade finalize': stop all nodes and "
-            + "start this release on each, or go through 0.5.0 and its 'upgrade finalize'"
+            + "start this release on each, or run 0.5.0 on all and then its 'upgrade finalize'"
     )
 }

@@ -307,7 +307,8 @@ final class PeerLink: TurnTaker {
         if !isRefusal { promptAttemptsLeft = Self.promptAttempts }
         // The peer's old address may now belong to another node.
         if isRefusal { _ = useNextAddress() }
-        if refusals == Self.refusalsToReport {
+        // This node itself refuses a peer that is too old, and has logged the remedy.
+        if refusals == Self.refusalsToReport, reactor.node.admissions.level(of: peer.id) != .first {
             log(.error, "the peer seems to refuse this node; see the peer's log for the reason")
         }
     }

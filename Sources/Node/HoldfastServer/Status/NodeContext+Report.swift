@@ -60,7 +60,8 @@ extension NodeContext {
             .map { Int($0.level.rawValue) }.min()
         if admissions.level < .latest {
             let schedule = rise.schedule
-            report.upgradeInSeconds = schedule.isCounting ? schedule.secondsLeft : nil
+            let isRising = schedule.isCounting && !schedule.isHeld
+            report.upgradeInSeconds = isRising ? schedule.secondsLeft : nil
             report.isUpgradeHeld = schedule.isHeld
         }
         report.outdatedPeers = admissions.outdatedPeers(at: MonotonicClock.now()).map(\.rawValue)

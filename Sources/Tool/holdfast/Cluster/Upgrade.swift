@@ -53,7 +53,7 @@ struct UpgradeStatusCommand: AsyncParsableCommand {
             node.problem.map { [node.name, "-", "\($0)"] }
                 ?? [node.name, "\(node.level)", "\(node.levels.supported)"]
         }
-        printOutput(columns([["node", "level", "understands"]] + rows) + ["", levels.advice])
+        printOutput(columns([["node", "format", "understands"]] + rows) + ["", levels.advice])
     }
 }
 
@@ -94,6 +94,12 @@ struct UpgradeHold: AsyncParsableCommand {
             }
         }
         guard !holders.isEmpty else { throw CommandFailure("the format is not held: \(problem)") }
+        if holders.count < cluster.nodes.count {
+            let names = holders.joined(separator: ", ")
+            reportError(
+                "warning: only \(names) stored the hold; a node copies it when both run this release"
+            )
+        }
         printOutput(
             ["level": .number(levels.lowest), "heldBy": .list(holders.map(JSON.text))],
             if: options.json,
@@ -107,7 +113,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
         commandName: "finalize",
         abstract: "Raises the cluster's format now, to the highest that its nodes support.",
         discussion: """
-            All members must be running and support the level. After that, no node can return to \
+            All members must be running and support the format. After that, no node can return to \
             the earlier release. The command can be repeated.
             """
     )
@@ -117,6 +123,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
     func run() async throws {
         let (cluster, levels) = await options.fetch()
         let target = levels.target
+        guard target >= ClusterLevel.floor.rawValue else { throw CommandFailure(levels.advice) }
         if levels.blocking.isEmpty {
             do {
                 _ = try await cluster.administer(["UPGRADE", "FINALIZE"], timeout: .seconds(30))
@@ -130,7 +137,9 @@ struct UpgradeFinalize: AsyncParsableCommand {
                 $0.isEmpty
             }
             for name in lagging.map(\.name) {
-                reportError("warning: \(name) has not reached the level yet; see 'holdfast status'")
+                reportError(
+                    "warning: \(name) has not reached the format yet; see 'holdfast status'"
+                )
             }
         } else if levels.lowest < target {
             throw CommandFailure(levels.advice)
@@ -138,7 +147,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
         printOutput(
             ["level": .number(target)],
             if: options.json,
-            else: "the cluster is at level \(target)"
+            else: "the cluster has format \(target)"
         )
     }
 }
@@ -157,25 +166,26 @@ private struct Levels {
     /// The highest level that any node supports.
     var target: Int { answering.map(\.levels.supported).max() ?? 0 }
     var hasRisen: Bool { answering.contains { $0.levels.active == target } }
+    var isHeld: Bool { answering.contains(where: \.isUpgradeHeld) }
     /// The nodes that do not support `target`, or do not answer.
     var blocking: [NodeReport] { status.nodes.filter { $0.levels.supported < target } }
 
     /// The state of the upgrade, and the operator's next step.
     var advice: String {
         if let outdated = status.outdatedNodes.first { return outdated }
-        if lowest == target { return "The cluster is at level \(target): there is nothing to do." }
+        if lowest == target { return "The cluster has format \(target): there is nothing to do." }
         if hasRisen {
-            return "Some groups are at level \(target), others at \(lowest): no node can return to "
+            return "Some groups have format \(target), others \(lowest): no node can return to "
                 + "the earlier release. The others follow once all nodes run."
         }
         guard blocking.isEmpty else {
             let names = blocking.map(\.name).joined(separator: ", ")
-            return "The cluster stays at level \(lowest) until all nodes run and support level "
-                + "\(target). Upgrade or start \(names), or remove them from the cluster and from "
-                + "the configuration."
+            return "The format \(isHeld ? "is held at" : "is") \(lowest), and cannot rise until "
+                + "all nodes run and support \(target). Upgrade or start \(names), or remove them "
+                + "from the cluster and from the configuration."
         }
         guard let pending = status.pendingUpgrade, pending.state != .waiting else {
-            return "The cluster is at level \(lowest). 'holdfast upgrade finalize' raises it to "
+            return "The cluster has format \(lowest). 'holdfast upgrade finalize' raises it to "
                 + "\(target); after that no node can return to the earlier release."
         }
         return "All nodes support \(target), and \(pending)."
@@ -191,7 +201,7 @@ private struct Levels {
         }
         return [
             "level": .number(lowest), "latest": .number(target), "nodes": .list(nodes),
-            "held": .flag(answering.contains(where: \.isUpgradeHeld)),
+            "held": .flag(isHeld),
             "risesInSeconds": .number(status.pendingUpgrade?.seconds),
         ]
     }
