@@ -72,7 +72,7 @@ struct ProposalQueue: Sendable {
     private var followUps: [QueuedFollowUp] = []
     /// The replicas' state hashes, which the leader logs so that each replica can check its own.
     private var attestation: Attestation?
-    /// The first commands of a new cluster.
+    /// A raise of the level, and with it the first commands of a new cluster.
     private var levelCommands: [Command] = []
     /// Audit events that nodes report, such as a refused login.
     private var events: [SessionEvent] = []
@@ -137,7 +137,6 @@ struct ProposalQueue: Sendable {
     /// Sets the attestation to propose, superseding any earlier one.
     mutating func enqueue(_ attestation: Attestation) { self.attestation = attestation }
 
-    /// Sets the first commands of a new cluster.
     mutating func enqueue(levelCommands: [Command]) {
         self.levelCommands = levelCommands
     }

@@ -96,9 +96,7 @@ struct UpgradeHold: AsyncParsableCommand {
         guard !holders.isEmpty else { throw CommandFailure("the format is not held: \(problem)") }
         if holders.count < cluster.nodes.count {
             let names = holders.joined(separator: ", ")
-            reportError(
-                "warning: only \(names) stored the hold; a node copies it when both run this release"
-            )
+            reportError("warning: only \(names) stored the hold; upgraded nodes copy it from there")
         }
         printOutput(
             ["level": .number(levels.lowest), "heldBy": .list(holders.map(JSON.text))],
