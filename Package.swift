@@ -62,13 +62,13 @@ let product = """
     Sources/Node
     Scripting: CLua Commands HoldfastWire Keyspace Secrets StateMachine NIOCore
     SessionAPI: Bytes Commands HoldfastWire StateMachine
-    HttpPort: Bytes ClusterConfig ClusterStatus Commands HoldfastWire Keyspace NodeBasics RaftCore \
-        Requests Secrets SessionAPI StateMachine Transport Logging NIOConcurrencyHelpers NIOCore \
-        NIOPosix
-    HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands Fitness HoldfastWire \
-        HttpPort Keyspace LogStore NodeBasics NodeCore NodeData NodeStorage PeerWire RaftCore \
-        Replica Requests Routing Scripting Sealing Secrets StateMachine TextFiles Transport \
-        Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
+    HttpPort: Bytes ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire Keyspace \
+        NodeBasics RaftCore Requests Secrets SessionAPI StateMachine Transport Logging \
+        NIOConcurrencyHelpers NIOCore NIOPosix
+    HoldfastServer: Bytes CAllocator ClusterConfig ClusterStatus Commands Fitness HoldfastTLS \
+        HoldfastWire HttpPort Keyspace LogStore NodeBasics NodeCore NodeData NodeStorage PeerWire \
+        RaftCore Replica Requests Routing Scripting Sealing Secrets StateMachine TextFiles \
+        Transport Logging NIOConcurrencyHelpers NIOCore NIOPosix ServiceLifecycle
     holdfastd: ClusterConfig HoldfastServer NodeBasics \
         ArgumentParser Logging ServiceLifecycle UnixSignals
 

@@ -410,7 +410,8 @@ struct ConfigurationTests {
             ),
             (
                 "groups: 8", "snapshot: {every: 9}",
-                "c.yaml:2: 'snapshot.every' is not known; allowed here: bytes, entries, trailing"
+                "c.yaml:2: 'snapshot.every' is not known; allowed here: bytes, entries, interval, "
+                    + "trailing"
             ),
             (
                 "groups: 8", "transport: {peers: on}",
@@ -571,15 +572,6 @@ struct ConfigurationTests {
         )
     }
 
-    @Test("a client is on the node's machine if its address is the node's or a loopback address")
-    func oneMachine() {
-        for remote in ["127.0.0.1", "127.8.0.1", "::1", "::ffff:127.0.0.1", "10.0.0.1"] {
-            #expect(HostName.isSameHost("10.0.0.1", remote), "\(remote)")
-        }
-        for remote in ["10.0.0.2", "::ffff:10.0.0.2", "fe80::1", "::", "?", ""] {
-            #expect(!HostName.isSameHost("10.0.0.1", remote), "\(remote)")
-        }
-    }
 }
 
 @Test("limits that are appended to a file add to its own, and replace them")

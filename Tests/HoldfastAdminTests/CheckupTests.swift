@@ -82,7 +82,7 @@ struct CheckupTests {
         arguments: [
             ("", ""), ("disk:low", "nodes"), ("storage_faults:lost-log disk:failing", "nodes"),
             ("clock_offset_seconds:20", "clocks"), ("sealing_key:off", "encryption"),
-            ("tls_cert_expires_in_seconds:86400", "certificates"), ("maxmemory:0", "memory"),
+            ("tls_cert_expires_in_seconds:86400", "certificates"),
             ("memory_warnings:limit-too-high=1", "memory"), ("app_memory_percent:a=95", "memory"),
             ("last_backup_time:0", "backup"), ("last_logout_list_time:1799999000", "logouts"),
             ("config_last_reload_successful:0", "settings"), ("level:5 level_max:6", "upgrade"),
@@ -119,7 +119,8 @@ struct CheckupTests {
             at-rest.keys-command authority-id database-0 disk.low disk.reserve gateway.oauth \
             gateway.place-header gateway.wait groups limits.expire-slack limits.http-connections \
             limits.requests-per-client limits.value-bytes listed-scripts log-level reactors \
-            scripts sentinel-name skip-commands snapshot.bytes snapshot.entries snapshot.trailing \
+            scripts sentinel-name skip-commands snapshot.bytes snapshot.entries snapshot.interval \
+            snapshot.trailing \
             timing.commit timing.disk-stall timing.disk-stop timing.drain timing.handover \
             timing.heartbeat timing.tick transport.names
             """
@@ -215,12 +216,36 @@ struct CheckupTests {
             .init(database: 0, prefix: "", count: 10),
         ]
         #expect(
-            findings(facts).map { $0.step.command(options: " -o") } == [
+            findings(facts).map { $0.step.command(on: .systemd, options: " -o") } == [
                 "holdfast session-keys add --preset rails --database 1 -o",
                 "holdfast session-keys add 'a b:' --database 0 -o",
                 "holdfast doctor --waive sessions -o",
             ]
         )
+    }
+
+    @Test("names with a common address are one host")
+    func addresses() throws {
+        var facts = try facts()
+        facts.addresses = ["h1": ["10.0.0.1"], "h2": ["10.0.0.2"], "h3": ["10.0.0.3"]]
+        #expect(checks(facts) == "")
+        facts.addresses["h3"] = ["fd00::3", "10.0.0.2"]
+        #expect(findings(facts).map(\.problem).first?.contains("depends on host h2") == true)
+    }
+
+    @Test(
+        "no step names the tools of another platform",
+        arguments: [Platform.kubernetes, .container, .other]
+    )
+    func platforms(platform: Platform) throws {
+        let info =
+            "sealing_key:off config_last_reload_successful:0 last_backup_time:0 "
+            + "last_logout_list_time:0"
+        let all = findings(try facts(info: info, down: [3])).map(\.step)
+        #expect(
+            [.start, .reload, .guardedRestart, .backups, .listOfLogouts].allSatisfy(all.contains)
+        )
+        #expect(!all.contains { $0.command(on: platform, options: "").contains("systemctl") })
     }
 
     @Test("no restart is advised without its guard", arguments: [[], [3]] as [Set<UInt64>])
@@ -229,7 +254,7 @@ struct CheckupTests {
             "sealing_key:off unfit:disk config_last_reload_successful:0 "
             + "config_needs_restart:reads"
         let all = findings(try facts(info: info, settings: "reads: lease", down: down))
-        let restarts = all.filter { $0.step.command(options: "").contains("restart") }
+        let restarts = all.filter { $0.step.command(on: .systemd, options: "").contains("restart") }
         #expect(restarts.count == 3)
         for finding in restarts {
             #expect(finding.step == .guardedRestart)

@@ -26,7 +26,7 @@ struct NodeReportTests {
         report.diskFreeBytes = 5
         report.repairing = 1
         (report.upgradeInSeconds, report.isUpgradeHeld, report.outdatedPeers) = (0, true, [1, 3])
-        report.memoryWarnings = [.noLimit, .slowed]
+        report.memoryWarnings = [.nearlyOut, .slowed]
         report.certificateSeconds = 60
         report.waitsFor = ["n1", "n3"]
         report.restored = "state=ab,cluster=11"
@@ -67,7 +67,7 @@ struct NodeReportTests {
     func forms() {
         let lines = report.lines(of: .holdfast)
         for line in [
-            "node:2", "disk:low", "waits_for:n1,n3", "memory_warnings:no-limit=1,slowed=1",
+            "node:2", "disk:low", "waits_for:n1,n3", "memory_warnings:nearly-out=1,slowed=1",
             "denials_by_address:::1=4,10.0.0.1=3", "level_rises_in_seconds:0", "level_held:1",
             "outdated_peers:1,3", "config_needs_restart:",
             "group0:role=leader,term=4,leader=2,commit=9,applied=0,last=0,last-term=0,"

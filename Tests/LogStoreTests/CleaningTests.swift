@@ -50,6 +50,53 @@ struct CleaningTests {
         }
     }
 
+    @Test(
+        "a scrub leaves no obsolete row in the files, also after a crash",
+        arguments: [nil, 3, 12]
+    )
+    func scrub(crashStep: Int?) throws {
+        let directory = TemporaryDirectory()
+        var store = try start(directory).store
+        var random = SeededRandom(1)
+        // Random, so that compression leaves it as it is.
+        let secret = (0..<32).map { _ in UInt8.random(in: 0...255, using: &random) }
+        func isOnDisk() throws -> Bool {
+            try ["log.db", "log.db-wal"].contains {
+                try Data(contentsOf: directory.file($0)).range(of: Data(secret)) != nil
+            }
+        }
+        let idle = (1...40).map { command(1, $0, bytes: 150) }
+        try store.store([(GroupID(1), batch(term: 1, idle))])
+        for index in 1...60 as ClosedRange<UInt64> {
+            let payload =
+                (0..<index * 150).map { _ in UInt8.random(in: 0...255, using: &random) } + secret
+            let entry = Entry(
+                term: Term(1),
+                index: LogIndex(index),
+                content: .command(payload[...])
+            )
+            try store.store([(GroupID(0), batch(term: 1, [entry]))])
+        }
+        try snapshot(GroupID(0), at: 60, in: store)
+        let base = LogPosition(term: Term(1), index: LogIndex(60))
+        try store.store([(GroupID(0), batch(term: 1, base: base, []))])
+        store.cleaning = rule
+        while try store.clean() == .unfinished {}
+        #expect(try store.statistics.removedRows > 0 && isOnDisk(), "free pages keep their rows")
+        if let crashStep {
+            try store.startScrubbing()
+            for _ in 0..<crashStep { _ = try store.clean() }
+            #expect(store.isScrubbing)
+            store.abandon()
+            store = try start(directory).store
+        }
+        try store.startScrubbing()
+        while try store.clean() == .unfinished {}
+        #expect(try !store.isScrubbing && !isOnDisk())
+        try store.close()
+        #expect(try start(directory).found[1].entries == idle)
+    }
+
     @Test("the size of the journal stays limited through a long run, with two idle groups")
     func bounded() throws {
         let directory = TemporaryDirectory()

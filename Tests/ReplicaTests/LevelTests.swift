@@ -204,15 +204,14 @@ struct LevelTests {
         var group = Group(level: .first)
         for id in group.ids {
             group.turn(id) { [ids = group.ids] replica, _ in
-                (replica.isNewCluster, replica.startsInProtectedMode) = (true, true)
-                replica.startsTogether = true
+                (replica.isNewCluster, replica.startsTogether) = (true, true)
                 for other in ids { replica.setLevel(peer, of: other) }
             }
         }
         let leader = group.elect()
         Self.pass(&group)
         #expect(Self.levels(group) == [expected, expected, expected])
-        for id in group.ids { #expect(group[id].machine.isClosed && group[id].machine.isTogether) }
+        for id in group.ids { #expect(group[id].isTogether == true) }
         #expect(group[leader].raft.log.last.index == LogIndex(2))
         #expect(group[leader].raft.snapshot.position == .origin, "no old entry needs to go")
     }

@@ -38,13 +38,15 @@ x-helper: &helper
 
 services:
   # Writes the configuration and new keys at the first start, and each time the certificate authority for the proxy.
+  # The nodes share this machine's memory, so none may take half of it.
   init:
     <<: *container
     command:
       - sh
       - -ec
       - |
-        test -e /etc/holdfast/holdfast.yaml || holdfast init n1 n2 n3 --directory /etc/holdfast --listen 0.0.0.0
+        test -e /etc/holdfast/holdfast.yaml || \
+            holdfast init n1 n2 n3 --directory /etc/holdfast --listen 0.0.0.0 --max-memory 512MiB
         holdfast certs ca >ca.pem
     volumes: ["config:/etc/holdfast", "ca:/var/lib/holdfast"]
 

@@ -18,4 +18,4 @@ COPY --from=build /programs /usr/local/bin
 COPY --chown=holdfast:holdfast cluster-configs/development/dev.yaml /data/
 USER holdfast
 ENV HOLDFAST_CONFIG=/data/dev.yaml
-CMD ["holdfast", "dev", "--data", "/data"]
+CMD ["holdfast", "dev", "--data", "/data", "--insecure"]

@@ -1,6 +1,5 @@
 # For development only: no users, no TLS, no encryption at rest. See docs/guides/development.md.
 cluster-id: 000000000000000000000000000000de
-database-0: together
 at-rest: {encryption: off}
 
 # As 'holdfast dev' writes them.

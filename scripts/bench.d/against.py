@@ -38,8 +38,7 @@ def start_pair(
     options: argparse.Namespace, programs: list[tuple[str, pathlib.Path]], load: Load, stack: contextlib.ExitStack
 ) -> dict[str, dict[str, Target]]:
     """Starts and fills a cluster for each of `programs`. Closing `stack` stops them and deletes their data."""
-    # Earlier programs may not know these keys. Without them, database 0 is spread.
-    configuration = re.sub(r"(?m)^ *(database-0|sentinel-port): .*\n", "", options.configuration)
+    configuration = re.sub(r"(?m)^database-0: .*", "database-0: spread", options.configuration)
     clusters = {}
     for index, (name, folder) in enumerate(programs):
         cluster = stack.enter_context(running(Cluster(folder, options.work, name, configuration, 10 * index)))

@@ -69,7 +69,7 @@ def forwarded_session(cluster: Cluster) -> str:
 
 def keep_idle(cluster: Cluster, session: str) -> dict[str, int]:
     """Opens connections and uses each twice, 20 seconds apart. Measures the rate of 50 others meanwhile."""
-    request = f"HEAD /auth/nginx?wait=2000 HTTP/1.1\r\nCookie: __Host-session={session}\r\n\r\n".encode()
+    request = f"HEAD /auth/nginx HTTP/1.1\r\nCookie: __Host-session={session}\r\n\r\n".encode()
 
     def is_served(connection: socket.socket) -> bool:
         try:

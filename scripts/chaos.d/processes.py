@@ -4,7 +4,7 @@ import pathlib
 import signal
 import time
 
-from common import HAS_NETWORK, START_SECONDS, Part, Skipped
+from common import HAS_NETWORK, START_SECONDS, Part, Skipped, run
 from harness import spawn_node
 
 
@@ -25,6 +25,9 @@ class Processes(Part):
     def start(self, node, *flags, **environment):
         """Starts a node; the rest of the arguments are flags and the environment of its process."""
         command = ["setpriv", "--pdeathsig", "KILL", node.programs / "holdfastd", "--log-level", "notice", *flags]
+        # Clients connect with and without TLS. Older releases have no such flag.
+        if HAS_NETWORK and "--insecure" in run(node.programs / "holdfastd", "--help").stdout:
+            command.append("--insecure")
         if HAS_NETWORK:
             command = ["nsenter", f"--net=/run/netns/{node.name}", *command]
         node.may_end_with = set()

@@ -16,6 +16,8 @@ extension HoldfastClient.Configuration {
     /// - `password` (string): The password of `user`. Ignored without `user`.
     /// - `passwordFile` (path): A file with the password of `user`. Overrides `password`. Ignored
     ///   without `user`.
+    /// - `allowsUnencryptedPassword` (Boolean, default `false`): Sends the password to other
+    ///   machines even without TLS.
     /// - `deadline` (seconds, default 10): Time limit for a call, including retries.
     /// - `connectTimeout` (seconds, default 1): Time limit for opening a connection.
     /// - `attemptTimeout` (seconds, default 6): Time limit for the reply to one request.
@@ -39,6 +41,7 @@ extension HoldfastClient.Configuration {
         self.init(seeds: seeds)
         tls = try Self.readTLS(reader)
         credentials = try Self.readCredentials(reader)
+        allowsUnencryptedPassword = try reader.checkedBoolean("allowsUnencryptedPassword") ?? false
         for (name, path) in Self.durationSettings {
             if let duration = try reader.checkedDuration(name) { self[keyPath: path] = duration }
         }

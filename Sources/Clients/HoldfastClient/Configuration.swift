@@ -1,6 +1,8 @@
 // Client settings, fixed when the client is created. An out-of-range value is a programming error
 // and traps in the client's `init`.
 
+package import HoldfastWire
+
 extension HoldfastClient {
     /// How a client reaches the cluster, and its timeouts and limits.
     public struct Configuration: Sendable {
@@ -14,6 +16,10 @@ extension HoldfastClient {
 
         /// The user to log in as; `nil`, the default, if the cluster has no users.
         public var credentials: Credentials?
+
+        /// Whether the password may go to another machine without TLS; default `false`, with which
+        /// such calls fail with ``HoldfastError/Code/tlsFailed``.
+        public var allowsUnencryptedPassword = false
 
         /// How long one call may take with all its retries, unless the call sets its own deadline.
         /// Must be positive; default 10 s. With less than about 3 s, calls may fail during an
@@ -62,6 +68,10 @@ extension HoldfastClient {
 
         /// The application in which an operator works. The `holdfast` command sets it.
         package var application: String?
+
+        /// Logs in with the cluster's keys: returns the AUTH command for a reply to HOLDFAST NONCE.
+        /// The `holdfast` command sets it.
+        package var proveKeys: (@Sendable (RESPValue) -> [String]?)?
 
         /// See `Limits.idleMax`. Only tests set it.
         var idleMax = Limits.idleMax

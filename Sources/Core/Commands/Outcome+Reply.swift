@@ -53,7 +53,7 @@ extension Refusal {
         case .requestReused:
             .error("ERR this REQ number was used for another kind of request; use a new number")
         case .zeroLifetime: .error("ERR TTL must be above 0")
-        case .unknownPolicy: .error("ERR no such policy; see HOLDFAST POLICY LIST")
+        case .unknownPolicy: .error("ERR no such policy; 'holdfast policy list' shows them")
         case .tooManyUsers:
             .error("LIMIT there are already \(Limits.users) users; remove one first")
         case .tooManyPasswords:

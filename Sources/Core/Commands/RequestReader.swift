@@ -134,9 +134,7 @@ package final class RequestReader: Sendable {
             arguments += "'\(excerpt(frame, index, available))' "
         }
         let name = excerpt(frame, 0, ErrorReply.excerptBytesMax)
-        if let feature = MissingCommands.feature(of: name) {
-            return ErrorReply("ERR unknown command '\(name)': Holdfast has no \(feature)")
-        }
+        if let refusal = MissingCommands.refusal(of: name) { return refusal }
         return ErrorReply(
             "ERR unknown command '\(name)', with args beginning with: \(arguments)"
         )

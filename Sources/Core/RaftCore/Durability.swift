@@ -26,7 +26,7 @@ struct Durability: Sendable {
     /// The new start of the log after a compaction or a snapshot; `nil` once a batch includes it.
     var base: LogPosition?
     /// Whether the disk needs `base` before the next vote or acknowledgement: an installed snapshot
-    /// has replaced entries.
+    /// has replaced entries, or they are purged.
     var mustPersistBase = false
     /// Ticks since the write of the batch in flight started.
     var ticksInFlight = 0

@@ -24,6 +24,9 @@ package enum Input: Sendable {
     case changeMembership(MembershipChange, ChangeToken)
     /// The driver's own snapshot at `mark` is durable, so the log up to it can be removed.
     case snapshotStored(SnapshotMark)
+    /// The disk must lose the entries through this index that the snapshot covers, even the
+    /// trailing ones.
+    case purge(through: LogIndex)
     /// A chunk of this node's snapshot that `Effects.fetch` requested.
     case fetched(SnapshotFetch, FetchedChunk)
     /// The driver has stored the incoming snapshot up to the byte offset `through`.

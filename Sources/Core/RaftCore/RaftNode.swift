@@ -227,6 +227,8 @@ package struct RaftNode: Sendable {
             changeMembership(change, token, &effects)
         case .snapshotStored(let mark):
             snapshotStored(mark)
+        case .purge(let index):
+            purgeLog(through: index)
         case .fetched(let fetch, let chunk):
             handleFetchResult(fetch, chunk, &effects)
         case .snapshotReceived(let mark):

@@ -152,10 +152,24 @@ extension RaftNode {
     /// Removes the entries that the snapshot covers, except the trailing ones.
     mutating func compactLog() {
         let target = min(compactionTarget(of: snapshot.position.index), log.durable)
-        if target > log.base.index {
-            log.compact(through: target)
-            durability.base = log.base
-        }
+        removeEntries(through: target)
+    }
+
+    private mutating func removeEntries(through index: LogIndex) {
+        guard index > log.base.index else { return }
+        log.compact(through: index)
+        durability.base = log.base
+    }
+
+    mutating func purgeLog(through index: LogIndex) {
+        removeEntries(through: min(index, snapshot.position.index, log.durable))
+        // An idle group has no next batch.
+        if durability.base != nil { durability.mustPersistBase = true }
+    }
+
+    /// Whether the driver has got a batch that removes the entries through `index` from the disk.
+    package func hasPurged(through index: LogIndex) -> Bool {
+        log.base.index >= index && durability.base == nil
     }
 
     /// Whether a snapshot at `index`, which is not after the commit index, would remove entries

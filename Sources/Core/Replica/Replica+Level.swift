@@ -62,21 +62,8 @@ extension Replica {
             .filter { ($0 == raft.id ? highestLevel : peerLevels[$0] ?? .floor) < level }
     }
 
-    /// Whether the cluster is in protected mode: it serves only local clients until a user is
-    /// created.
-    package var isClosed: Bool {
-        // `machine.isClosed` is the replicated decision. Until that is logged, a new node follows
-        // its own setting, but only while the group is unused or the process is young (50 s by
-        // default). The other nodes may have started without that setting and admitted remote
-        // clients, which have no user and must not be locked out.
-        let isStartingUp = machine.isUnused || ticks < 10 * tuning.parkingTicks
-        return machine.isClosed || isNewCluster && startsInProtectedMode && isStartingUp
-    }
-
-    /// Whether database 0 is together; `nil` while a new cluster has yet to log that.
-    package var isTogether: Bool? {
-        isNewCluster && startsTogether && machine.level < .floor ? nil : machine.isTogether
-    }
+    /// Whether database 0 is together; `nil` until the entry that decides it has been applied.
+    package var isTogether: Bool? { machine.level < .floor ? nil : machine.isTogether }
 
     /// The level that this node must propose now; `nil` if there is none.
     @inline(never) var dueLevel: ClusterLevel? {
@@ -92,8 +79,7 @@ extension Replica {
         return isBelowFloor && hasWaited && members(below: .floor).isEmpty ? .floor : nil
     }
 
-    /// Queues the `dueLevel`. If a new cluster serves only local clients, or keeps database 0
-    /// together, the same entry logs that.
+    /// Queues the `dueLevel`. If a new cluster keeps database 0 together, the same entry logs that.
     mutating func raiseLevelIfDue() {
         guard let level = dueLevel else { return }
         levelProposalTerm = raft.term
@@ -101,9 +87,8 @@ extension Replica {
         if machine.level >= .floor, group.rawValue == 0 {
             let cluster = Requester(user: NodeNames.user.utf8, address: [])
             commands = [.audited(.raiseLevel(level), by: cluster)]
-        } else if isNewCluster, machine.level < .floor {
-            if isClosed { commands.append(.user(.close)) }
-            if startsTogether { commands.append(.keepTogether) }
+        } else if isNewCluster, startsTogether, machine.level < .floor {
+            commands.append(.keepTogether)
         }
         proposals.enqueue(levelCommands: commands)
     }

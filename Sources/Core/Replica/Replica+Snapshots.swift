@@ -35,11 +35,16 @@ extension Replica {
         machine.setPinned(true)
     }
 
-    /// Requests a snapshot for a backup. It will cover the entry at `index`, which must be applied.
+    /// Requests a snapshot that covers the entry at `index`, which must be applied.
     /// `raft.snapshot` advances once the snapshot is stored.
     package mutating func requestSnapshot(through index: LogIndex) {
         precondition(index <= applied)
         snapshots.request(through: index)
+    }
+
+    /// Removes the entries through `index` from the disk, as far as the snapshot covers them.
+    package mutating func purgeLog(through index: LogIndex) {
+        raft.step(.purge(through: index), into: &raftEffects)
     }
 
     package var logUse: LogUse {

@@ -85,10 +85,8 @@ package struct Replica: Sendable {
     }
     /// Whether all nodes agree to the latest level (`RiseSchedule`).
     package var isRiseDue = false
-    /// Whether the cluster is being created, so that no earlier release has served the group.
+    /// Whether this release has founded the cluster, so that no earlier one has served the group.
     package var isNewCluster = false
-    /// Whether a new cluster serves only local clients until a user is created.
-    package var startsInProtectedMode = false
     /// Whether a new cluster keeps database 0 together. Set only for group 0.
     package var startsTogether = false
     /// Whether entries produce messages, because the node has subscribers.

@@ -30,7 +30,7 @@ extension StateMachine {
     /// All users, sorted by name.
     package var userList: [User] { users.all }
 
-    /// Whether a node serves only local clients until the first user is added.
+    /// Whether a release before level 7 serves only local clients while there are no users.
     package var isClosed: Bool { users.isClosed }
 
     /// All policies that were set or whose sessions were ended, sorted by name.

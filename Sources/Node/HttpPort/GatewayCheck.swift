@@ -64,7 +64,8 @@ final class GatewayCheck: Sendable {
             let reason = "this is a refresh token; present the id"
             return exchange.answerCheck(Self.refusal(.unauthorized, reason, "invalid_token"))
         }
-        let (wait, level) = (request.wait ?? settings.wait, request.requiredLevel)
+        let wait = request.wait ?? (request.isFromEnvoy ? settings.envoyWait : settings.wait)
+        let level = request.requiredLevel
         var arguments = [Array("SESSION".utf8), Array("VALIDATE".utf8), Array(id)]
         arguments += request.clientOptions(behind: settings)
         if !request.isUse { arguments += Array.words("NOTOUCH") }

@@ -2,6 +2,7 @@
 // client that does not read makes the node hold one reply, and a few kilobytes of earlier ones.
 
 import ClusterConfig
+import HoldfastTLS
 import NIOCore
 import NodeBasics
 import RaftCore
@@ -57,7 +58,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
         connection = HttpConnection(channel, at: MonotonicClock.now())
         address = channel.remoteAddress?.ipAddress ?? ""
         caller = Caller(at: channel.remoteAddress)
-        isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", address)
+        isLocal = channel.isWithinHost
     }
 
     func channelActive(context: ChannelHandlerContext) {

@@ -101,9 +101,11 @@ extension HttpRequest {
         }
     }
 
+    var isFromEnvoy: Bool { path.utf8.starts(with: "/auth/envoy".utf8) }
+
     private func proxyParameters(_ name: StaticString) -> [ArraySlice<UInt8>] {
         // Envoy sends the page's own query, which must not steer the check.
-        query.isEmpty || path.utf8.starts(with: "/auth/envoy".utf8) ? [] : parameters(name)
+        query.isEmpty || isFromEnvoy ? [] : parameters(name)
     }
 }
 

@@ -85,7 +85,8 @@ package struct Problem: Error, Sendable {
             .invalidSession,
             canRefresh
                 ? "the id has expired; refresh it"
-                : "this gives no access to a session; 'session' says why"
+                : "this gives no access to a session: it has ended, is unknown, or does not match "
+                    + "its client"
         )
         self.session = session
     }

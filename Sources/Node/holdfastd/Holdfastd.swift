@@ -46,7 +46,7 @@ struct Holdfastd: AsyncParsableCommand {
     var node: String?
 
     @Option(
-        help: "The data directory. Default: the node's 'data', or .holdfast/NODE.",
+        help: "The absolute path of the data directory. Default: the node's 'data'.",
         completion: .directory
     )
     var data: String?
@@ -58,6 +58,14 @@ struct Holdfastd: AsyncParsableCommand {
             """
     )
     var join = false
+
+    @Flag(
+        help: """
+            Allow connections without TLS beyond loopback, and while there are no users, serve \
+            everyone who reaches a port.
+            """
+    )
+    var insecure = false
 
     @Flag(
         help: """
@@ -88,12 +96,14 @@ struct Holdfastd: AsyncParsableCommand {
             fatal(.usage("--log-level \(logLevel) is not one of \(levels)"))
         }
         let logger = Logger(label: "holdfastd")
+        _ = Platform.ofThisProcess
         let manager = ServiceManager.takeFromEnvironment(logger)
         let options = NodeOptions(
             config: config,
             node: node,
             data: data,
             joins: join,
+            isInsecure: insecure,
             logLevel: level
         )
         guard !check else { return try await runCheck(options, logger) }

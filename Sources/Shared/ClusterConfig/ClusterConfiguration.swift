@@ -37,10 +37,12 @@ package struct ClusterConfiguration: Hashable, Sendable {
     /// The setting `database-0`; `nil` if the file does not have it.
     package var isTogetherWanted: Bool?
     /// Whether a new cluster keeps all keys of database 0 in one group.
-    package var startsTogether: Bool { isTogetherWanted == true }
+    package var startsTogether: Bool { isTogetherWanted ?? true }
     package var scripts = ScriptRule.on
     /// The commands that the nodes remove from their logs at startup, the oldest first.
     package var skippedCommands: [SkippedCommand] = []
+    /// Whether the node runs with `--insecure`. The file has no such setting.
+    package var isInsecure = false
 
     /// The nodes that are members of a new cluster from its start.
     package var founders: [NodeConfiguration] { nodes.filter { !$0.joins } }
@@ -59,8 +61,6 @@ package struct NodeConfiguration: Hashable, Sendable {
     /// The node's name for operators.
     package var name: String
     package var id: NodeID
-    /// The data directory, unless the command line names another one.
-    package var defaultDirectory: String { dataDirectory ?? ".holdfast/\(name)" }
     /// The id as a number, as in the file.
     package var number: UInt64 { id.rawValue }
     /// The host name or address that clients and peers connect to.
@@ -86,6 +86,9 @@ package struct NodeConfiguration: Hashable, Sendable {
     /// Whether the node, on a new directory, waits to be added to a running cluster.
     package var joins = false
 
+    /// Whether only its own machine can reach the node.
+    package var isOnLoopback: Bool { [host, listen ?? host].allSatisfy(HostName.isLoopback) }
+
     package init(
         name: String,
         id: NodeID,
@@ -107,6 +110,11 @@ package struct NodeConfiguration: Hashable, Sendable {
         self.httpPort = httpPort
         self.dataDirectory = dataDirectory
     }
+}
+
+extension [NodeConfiguration] {
+    /// The names, for a message.
+    package var names: String { map(\.name).joined(separator: ", ") }
 }
 
 /// Which Lua scripts clients may run.
@@ -174,6 +182,9 @@ package struct SnapshotSettings: Hashable, Sendable {
     /// The maximum number of entries before the snapshot that stay in the log, so that a node that
     /// was offline briefly needs no snapshot. `RaftCore.Limits.trailingBytesMax` limits their size.
     package var trailing = 4_096
+    /// The milliseconds after which each group gets a snapshot anyway, so that erased data leaves
+    /// the disk. With the time for the work, that takes less than a day.
+    package var interval = 12 * 3_600_000
 }
 
 /// How the files of a node are encrypted.
@@ -207,7 +218,7 @@ package struct ServerLimits: Hashable, Sendable {
     /// connection.
     package var requestsPerClientMax = 1_024
     /// Maximum bytes that a node's sessions and values may use. Beyond this, commands that add data
-    /// are refused; 0 for no limit.
+    /// are refused; 0 for half of the memory that the process may use.
     package var memoryBytesMax = 0
     /// Milliseconds by which a key may outlive an EXPIRE, so that most need no write; 0 for none.
     package var expireSlack = 0

@@ -52,7 +52,7 @@ extension ClusterConfiguration {
         space = try Self.space(&root)
         atRest = try Self.atRest(&root)
         transport = try Self.transport(&root, atRest)
-        gateway = try Self.gateway(&root)
+        gateway = try Self.gateway(&root, timing)
         nodes = try Self.nodes(&root, arePlaced: replicas != nil)
         logLevel = try root.choice("log-level") ?? logLevel
         sentinelName = try root.word("sentinel-name") ?? sentinelName
@@ -204,6 +204,8 @@ extension ClusterConfiguration {
             try section.size("bytes", in: 1_024...4 * 1024 * 1024 * 1024) ?? snapshot.bytes
         snapshot.trailing =
             try section.number("trailing", in: 0...1_000_000) ?? snapshot.trailing
+        snapshot.interval =
+            try section.duration("interval", in: 1_000...30 * 86_400_000) ?? snapshot.interval
         try section.finish()
         return snapshot
     }
@@ -263,7 +265,7 @@ extension ClusterConfiguration {
         guard !root.isNull("transport") else {
             throw root.error(
                 "transport",
-                "has no value: write 'transport: {peers: tls}', or remove it for no encryption"
+                "has no value: write 'transport: {peers: tls}', or remove it on loopback"
             )
         }
         guard var section = try root.mapping("transport") else { return nil }
@@ -313,8 +315,12 @@ extension ClusterConfiguration {
         }
     }
 
-    private static func gateway(_ root: inout YAMLMapping) throws(ConfigurationError) -> Gateway {
+    private static func gateway(_ root: inout YAMLMapping, _ timing: Timing)
+        throws(ConfigurationError) -> Gateway
+    {
         var gateway = Gateway()
+        // A follower campaigns after up to two election times, and the first vote may be split.
+        gateway.wait = min(max(gateway.wait, 4 * timing.election), Gateway.waits.upperBound)
         guard var section = try root.mapping("gateway") else { return gateway }
         if let cookie = try section.text("cookie") {
             guard isToken(cookie) else {
@@ -341,17 +347,20 @@ extension ClusterConfiguration {
         }
         try gateway.readPublicRoutes(&section)
         // `exp` is rounded down to whole seconds, and must not be in the past.
-        gateway.introspectionCache = try section.duration(
-            "introspection-cache",
-            in: 2_000...86_400_000
-        )
+        gateway.introspectionCache =
+            try section.duration(
+                "introspection-cache",
+                in: 2_000...86_400_000
+            ) ?? gateway.introspectionCache
         if let attributes = try section.text("cookie-attributes") {
             gateway.configuredAttributes = attributes
             if let problem = gateway.attributesProblem {
                 throw section.error("cookie-attributes", problem)
             }
         }
-        gateway.wait = try section.duration("wait", in: Gateway.waits) ?? gateway.wait
+        if let wait = try section.duration("wait", in: Gateway.waits) {
+            (gateway.wait, gateway.envoyWait) = (wait, wait)
+        }
         try section.finish()
         return gateway
     }

@@ -110,6 +110,7 @@ extension ClusterConfiguration {
             "limits.value-bytes": limits.valueBytesMax,
             "snapshot.bytes": snapshot.bytes,
             "snapshot.entries": snapshot.entries,
+            "snapshot.interval": snapshot.interval,
             "snapshot.trailing": snapshot.trailing,
             "timing.commit": timing.commit,
             "timing.disk-stall": timing.diskStall,

@@ -20,10 +20,12 @@ package struct Gateway: Hashable, Sendable {
     /// Whether the node serves `/auth/bind` and `/auth/refresh`.
     package var bindsCookies = false
     /// The longest time from an introspection to its `exp`, in milliseconds.
-    package var introspectionCache: Int?
+    package var introspectionCache = 5_000
 
     /// The milliseconds that a check may take, unless the proxy names another time.
-    package var wait = 140
+    package var wait = 2_000
+    /// The same for Envoy, which cannot name a time, and by default gives up after 200 ms.
+    package var envoyWait = 140
     var configuredAttributes: String?
 
     /// The allowed values of `wait`. The HTTP port closes a connection after 15 seconds.

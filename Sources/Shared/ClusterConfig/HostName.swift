@@ -70,12 +70,6 @@ package enum HostName {
         return bytes.dropLast().allSatisfy { $0 == 0 } && bytes[15] == 1
     }
 
-    /// Returns whether a connection between two addresses stays on one machine.
-    package static func isSameHost(_ local: String, _ remote: String) -> Bool {
-        // A dual-stack socket shows IPv4 addresses with this prefix.
-        remote == local || isLoopback(String(remote.trimmingPrefix("::ffff:")))
-    }
-
     private static func isIPv6(_ host: String) -> Bool { bytes(of: host)?.count == 16 }
 
     /// Returns the 4 or 16 bytes of an address; `nil` for a name.

@@ -40,7 +40,15 @@ package struct Transport: Hashable, Sendable {
 
     /// Returns what the client ports of a node accept.
     package func clients(of node: NodeConfiguration) -> Mode {
-        let isLocal = [node.host, node.listen ?? node.host].allSatisfy(HostName.isLoopback)
-        return clients ?? (isLocal ? .both : .tls)
+        clients ?? (node.isOnLoopback ? .both : .tls)
+    }
+}
+
+extension ClusterConfiguration {
+    /// Whether the node would accept or open a connection to another machine without TLS.
+    package func allowsPlainText(at node: NodeConfiguration) -> Bool {
+        guard node.isOnLoopback || transport?.clients(of: node) == .tls else { return true }
+        let isRemote = !node.isOnLoopback || nodes.contains { !HostName.isLoopback($0.host) }
+        return isRemote && transport?.peers != .tls
     }
 }

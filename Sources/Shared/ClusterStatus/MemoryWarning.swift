@@ -2,7 +2,6 @@
 
 package enum MemoryWarning: String, CaseIterable, Sendable {
     case limitTooHigh = "limit-too-high"
-    case noLimit = "no-limit"
     case nearlyOut = "nearly-out"
     case slowed
 
@@ -11,9 +10,6 @@ package enum MemoryWarning: String, CaseIterable, Sendable {
         case .limitTooHigh:
             "limits.max-memory does not fit the machine, which needs twice as much memory, "
                 + "and 512 MiB at least"
-        case .noLimit:
-            "the data is outgrowing the machine's memory: set limits.max-memory to half of "
-                + "it, or add memory"
         case .nearlyOut:
             "the node uses over 90 % of the machine's memory, and may be killed: add memory"
         case .slowed:

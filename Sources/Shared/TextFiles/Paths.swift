@@ -17,3 +17,12 @@ package func splitPath(_ path: String) -> (directory: String, name: String) {
 package func fileNames(in directory: String) -> [String] {
     (try? FileManager.default.contentsOfDirectory(atPath: directory + ".")) ?? []
 }
+
+/// Returns the path from the root, without `.` and repeated slashes. The file need not exist.
+package func absolutePath(_ path: String) -> String {
+    let slash = UInt8(ascii: "/")
+    let start = path.utf8.first == slash ? "" : FileManager.default.currentDirectoryPath
+    let names = Array("\(start)/\(path)".utf8).split(separator: slash)
+        .filter { $0 != [UInt8(ascii: ".")] }
+    return "/" + String(decoding: Array(names.joined(separator: [slash])), as: UTF8.self)
+}

@@ -22,7 +22,7 @@ package enum Dialing {
     ///
     /// If `ackTimeout` is set, the kernel closes the connection when sent data stays unacknowledged
     /// for that long, as when a firewall drops packets. Setting it also enables keepalive probes.
-    static func connect(
+    package static func connect(
         host: String,
         port: Int,
         on loop: any EventLoop,

@@ -115,6 +115,7 @@ extension LogStore {
         try checkUsable()
         precondition(isRecovered, "call recover first")
         defer { statisticsAtCleaning = statistics }
+        if try continueScrubbing(freeBytes: freeBytes) { return .unfinished }
         if hasObsoleteRows {
             try removeObsoleteRows()
             return .unfinished
@@ -154,7 +155,7 @@ extension LogStore {
         max(0, try databaseBytes().total - map.liveBytes)
     }
 
-    private func databaseBytes() throws(LogStoreError) -> (total: Int, free: Int) {
+    func databaseBytes() throws(LogStoreError) -> (total: Int, free: Int) {
         try checkUsable()
         return try attempt("counting pages", journal.byteCounts)
     }
@@ -163,9 +164,11 @@ extension LogStore {
     /// sealed, else `nil`. The rows cannot just be sealed, because unencrypted rows are compressed
     /// and sealed ones must not be.
     private var sealingPlan: CleaningPlan? {
-        guard keys.current != nil, keysInUse.contains(nil) else { return nil }
-        let groups = map.groupsByOldestRow().map(\.group)
-        return CleaningPlan(cutoff: map.nextRow, groups: groups.reversed())
+        keys.current != nil && keysInUse.contains(nil) ? planForAllRows : nil
+    }
+
+    var planForAllRows: CleaningPlan {
+        CleaningPlan(cutoff: map.nextRow, groups: map.groupsByOldestRow().map(\.group).reversed())
     }
 
     /// The keys with which the journal's rows are sealed (encrypted). `nil`: unencrypted.

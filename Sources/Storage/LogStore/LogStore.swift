@@ -53,6 +53,7 @@ package final class LogStore {
     var cleaning = CleaningRule()
     var plan: CleaningPlan?
     var resealing: Resealing?
+    var scrub: ScrubStep?
     /// Whether rows before the start of the journal still have to be removed.
     var hasObsoleteRows = false
 

@@ -9,17 +9,40 @@ import RaftCore
 import Transport
 
 package enum ProxyStart {
-    /// Returns the members and the cluster's id, from any port of the first seed that answers.
-    package static func discover(_ seeds: [(host: String, port: Int)], _ access: ProxyAccess)
-        async throws(ProbeError) -> (nodes: [NodeConfiguration], cluster: String?)
-    {
-        let members = seeds.map { NodeConfiguration(Pulse.Member(id: 0, host: $0, port: $1)) }
-        let pulse = try await firstPulse(of: members, access) { !$0.members.isEmpty }
-        return (pulse.members.map { NodeConfiguration($0) }, pulse.cluster)
+    /// How long to wait for a node, which may be starting too.
+    private static let timeout = Duration.seconds(10)
+
+    /// Returns the members and the cluster's id: those of `configuration`, or else those that any
+    /// port of the first seed reports. `checksPorts` also demands a standalone port that answers.
+    package static func find(
+        seeds: [(host: String, port: Int)],
+        configuration: ClusterConfiguration? = nil,
+        _ access: ProxyAccess,
+        checksPorts: Bool = true
+    ) async throws(ProbeError) -> (nodes: [NodeConfiguration], cluster: String?) {
+        let end = ContinuousClock.now + timeout
+        while true {
+            do throws(ProbeError) {
+                var found = (configuration?.nodes ?? [], configuration?.cluster.text)
+                if configuration == nil {
+                    let ports = seeds.map {
+                        NodeConfiguration(Pulse.Member(id: 0, host: $0, port: $1))
+                    }
+                    let pulse = try await firstPulse(of: ports, access) { !$0.members.isEmpty }
+                    found = (pulse.members.map { NodeConfiguration($0) }, pulse.cluster)
+                }
+                if checksPorts { try await check(found.0, of: found.1, access) }
+                return found
+            } catch {
+                guard error.cause == nil, .now < end else { throw error }
+            }
+            // A closed port fails at once. The task is never cancelled.
+            try? await Task.sleep(for: .milliseconds(250))
+        }
     }
 
     /// Throws unless a standalone port answers for this cluster, and accepts the login.
-    package static func check(
+    private static func check(
         _ nodes: [NodeConfiguration],
         of cluster: String?,
         _ access: ProxyAccess

@@ -13,12 +13,32 @@ struct SessionOptionsGroup: ClientOptions {
 
     @Option(
         name: .customLong("app"),
-        help: "For operators: the application whose sessions are meant."
+        help:
+            "For operators: the application whose sessions are meant; needed if there are several."
     )
     var application: String?
 
     @Flag(help: "Print one JSON object or array instead of text.")
     var json = false
+
+    /// Otherwise a logout would succeed in `default`, and end nothing.
+    func requireApplication(_ client: HoldfastClient) async throws {
+        guard application == nil else { return }
+        // Unlike the list of applications, this is open to every role. The leader of
+        // slot 0 has the current list.
+        let words = ["CLIENT", "INFO"].map { Array($0.utf8) }
+        guard case .bulk(let info) = try await client.command(words, slot: 0, effect: .read) else {
+            return
+        }
+        let field = info.split { $0 <= UInt8(ascii: " ") }.first { $0.starts(with: "apps=".utf8) }
+        guard field?.elementsEqual("apps=1".utf8) == false else { return }
+        throw CommandFailure(
+            .usage(
+                "nothing was done: the cluster has several applications. Name one with --app, such "
+                    + "as --app default; 'holdfast apps list' shows them"
+            )
+        )
+    }
 }
 
 /// Those of the commands that concern all applications.
@@ -29,6 +49,8 @@ struct ClusterWideOptions: ClientOptions {
     var json = false
 
     var application: String? { nil }
+
+    func requireApplication(_: HoldfastClient) {}
 }
 
 /// Options shared by the commands that use the client library.
@@ -36,6 +58,9 @@ protocol ClientOptions: ParsableArguments {
     var cluster: ClusterOptions { get }
     var application: String? { get }
     var json: Bool { get }
+
+    /// Throws if the command concerns one application, and could mean several.
+    func requireApplication(_ client: HoldfastClient) async throws
 }
 
 /// Prints a notice after three seconds, unless the task is cancelled.
@@ -52,6 +77,7 @@ extension ClientOptions {
     /// unless `isStreaming` is set.
     func run(
         isStreaming: Bool = false,
+        spansApplications: Bool = false,
         settings: HoldfastClient.Configuration? = nil,
         _ body: (HoldfastClient) async throws -> Void
     ) async throws {
@@ -64,7 +90,10 @@ extension ClientOptions {
             try await HoldfastClient.withClient(
                 configuration: settings,
                 logger: logger
-            ) { try await body($0) }
+            ) { client in
+                if !spansApplications { try await requireApplication(client) }
+                try await body(client)
+            }
         } catch let error as HoldfastError {
             let text = error.explanation
             if error.refusal == .otherCluster { throw CommandFailure(.configuration(text)) }
@@ -97,7 +126,11 @@ extension HoldfastError {
         let effect = outcome == .notDone ? "nothing was done" : "the outcome is unknown"
         switch code {
         case .refused where refusal?.isAboutLogin == true:
-            return "\(message) (\(effect); check --user and the password)"
+            return refusal == .loginRequired
+                ? "\(effect): the cluster needs a login. Pass --user and --password-file, or run "
+                    + "this "
+                    + "on a node, as a user who can read the keys"
+                : "\(message) (\(effect); check --user and the password, or the keys)"
         case .refused, .invalidArgument: return message
         case .deadlineExceeded:
             return "the cluster did not answer in time; \(effect) (\(message)). 'holdfast status' "

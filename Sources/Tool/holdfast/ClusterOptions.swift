@@ -74,16 +74,6 @@ struct LoginOptions: ParsableArguments {
         return (name, readPassword(passwordFile))
     }
 
-    /// Returns the TLS and login settings for admin commands. The cluster's keys give full access,
-    /// so the tool logs in as a user only if `--user` is given or there are no keys.
-    func encryption(of configuration: ClusterConfiguration) -> Encryption {
-        if user == nil {
-            let withClusterKeys = Encryption(configuration)
-            if withClusterKeys.login.hasKeys { return withClusterKeys }
-        }
-        return Encryption(configuration, as: credentials)
-    }
-
     private func environment(_ name: String) -> String? {
         getenv(name).map { HoldfastClient.Credentials.firstLine(of: String(cString: $0)) }
             .flatMap { $0.isEmpty ? nil : $0 }
@@ -111,9 +101,23 @@ struct ConnectionOptions: ParsableArguments {
 
     @OptionGroup var login: LoginOptions
 
+    @Flag(help: "Send passwords to other machines even without TLS.")
+    var insecure = false
+
+    /// Whether a connection without TLS must stay on this machine.
+    var guardsPasswords: Bool { login.name != nil && !insecure }
+
     /// Returns the nodes of the configuration, without contacting them.
     func cluster(of configuration: ClusterConfiguration) -> KnownCluster {
-        var encryption = login.encryption(of: configuration)
+        // The cluster's keys give full access, so only `--user` takes precedence over them.
+        if login.user == nil, case let keys = Encryption(configuration), keys.login.hasKeys {
+            return KnownCluster(configuration, keys)
+        }
+        var encryption = Encryption(
+            configuration,
+            as: login.credentials,
+            guardsPasswords: guardsPasswords
+        )
         if let ca, !encryption.login.hasKeys {
             encryption = Encryption(trusting: ca, as: login.credentials)
         }
@@ -152,9 +156,19 @@ struct ClusterOptions: ParsableArguments {
             do {
                 return try await KnownCluster(
                     seeds: nodes.map { ($0.host, $0.port) },
-                    using: Encryption(trusting: ca, as: login.credentials)
+                    using: Encryption(
+                        trusting: ca,
+                        as: login.credentials,
+                        guardsPasswords: connection.guardsPasswords
+                    )
                 )
             } catch {
+                if error.cause == .role {
+                    CommandFailure(
+                        "nothing was done: this command needs the role operator, or --config FILE "
+                            + "instead of --node, because only operators can list the nodes"
+                    ).exit()
+                }
                 if error.isDenial { failForDenial(error) }
                 fail(.unavailable("cannot connect to any --node address: \(error)"))
             }
@@ -177,6 +191,12 @@ struct ClusterOptions: ParsableArguments {
         var settings = HoldfastClient.Configuration(seeds: seeds ?? nodes)
         settings.clusterID = configuration?.cluster.text
         settings.credentials = login.credentials.map { .init(user: $0.name, password: $0.password) }
+        settings.allowsUnencryptedPassword = connection.insecure
+        if settings.credentials == nil, let keys = configuration.map({ Encryption($0).login }),
+            keys.hasKeys
+        {
+            settings.proveKeys = { keys.proof(after: $0) }
+        }
         if let ca {
             settings.tls = .authority(file: ca)
         } else if let configuration, let transport = configuration.transport,

@@ -24,18 +24,42 @@ struct Holdfast: AsyncParsableCommand {
             or else /etc/holdfast/holdfast.yaml.
             """,
         version: Release.version,
-        subcommands: [
-            Dev.self, Init.self, ProxyCommand.self, Doctor.self, Apply.self, Status.self, Top.self,
-            Bench.self,
-            CanStop.self, Ready.self,
-            Leader.self, Nodes.self,
-            Members.self, RebalanceCommand.self,
-            Keys.self, Verify.self,
-            Certs.self, Backup.self, RestoreCommand.self, ImportCommand.self, ExportCommand.self,
-            Upgrade.self,
-            SessionCommand.self, SessionKeysCommand.self,
-            PolicyCommand.self, UsersCommand.self, AppsCommand.self, AuditCommand.self,
-            ReportCommand.self, Tour.self,
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Set-up",
+                subcommands: [
+                    Dev.self, Tour.self, Init.self, Invite.self, Join.self, Apply.self, Doctor.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Session",
+                subcommands: [SessionCommand.self, PolicyCommand.self, SessionKeysCommand.self]
+            ),
+            CommandGroup(
+                name: "Redis",
+                subcommands: [ProxyCommand.self, ImportCommand.self, ExportCommand.self]
+            ),
+            CommandGroup(
+                name: "Security",
+                subcommands: [
+                    UsersCommand.self, AppsCommand.self, Keys.self, Certs.self, AuditCommand.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Monitoring",
+                subcommands: [
+                    Status.self, Top.self, Ready.self, Leader.self, Nodes.self, Bench.self,
+                    ReportCommand.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Maintenance",
+                subcommands: [CanStop.self, Members.self, RebalanceCommand.self, Upgrade.self]
+            ),
+            CommandGroup(
+                name: "Backup",
+                subcommands: [Backup.self, Verify.self, RestoreCommand.self]
+            ),
         ]
     )
 
@@ -51,6 +75,7 @@ struct Holdfast: AsyncParsableCommand {
             try await waiting.run()
         } catch {
             (error as? CommandFailure ?? (error as? AdminFailure).map(CommandFailure.init))?.exit()
+            if let setup = error as? SetupError { fail(setup.reason) }
             exit(withError: error)
         }
     }

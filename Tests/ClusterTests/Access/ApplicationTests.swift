@@ -198,7 +198,7 @@ struct ApplicationTests {
                 #expect(try company.tool(line, exits: 1).contains(cause), "\(line)")
             }
             try company.addUser("operator", "--role operator")
-            try company.tool("session validate \(id)", as: "operator", exits: 1)
+            try company.tool("session validate \(id) --app default", as: "operator", exits: 1)
             try company.tool("session validate \(id) --app shop", as: "operator")
             #expect(
                 try company.tool("session list alice --app shop", as: "blog", exits: 1).contains(

@@ -59,7 +59,8 @@ struct UserTests {
             // Connections from before the first user have to log in, too.
             #expect(Self.ask(before, ["GET", "a"]) == "-NOAUTH Authentication required.")
             #expect(Self.ask(unchecked, ["GET", "a"]) == nil)
-            let tour = try cluster.holdfast(["tour", "--config", cluster.configurationPath])
+            let address = "127.0.0.1:\(try cluster.clusterPort(of: "n1"))"
+            let tour = try cluster.holdfast(["tour", "--node", address])
             #expect(tour.code == 1 && !tour.text.contains("did not answer"), "\(tour.text)")
             try await disable(cluster, app)
         }

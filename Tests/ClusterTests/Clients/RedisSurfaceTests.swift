@@ -213,9 +213,12 @@ struct RedisSurfaceTests {
                 ask(source, "HSET", "hash", "f", "v") == ":1"
                     && ask(source, "PEXPIREAT", "hash", "4102444800123") == ":1"
             )
+            let password = cluster.data("password")
+            try "p@ss".write(toFile: password, atomically: true, encoding: .utf8)
             func run(_ options: String...) throws -> String {
                 let words = [
-                    "import", "redis://reader:p@ss@127.0.0.1:\(port)", "--json", "--config",
+                    "import", "redis://reader@127.0.0.1:\(port)", "--source-password-file",
+                    password, "--json", "--config",
                     cluster.configurationPath,
                 ]
                 let result = try cluster.holdfast(words + options)

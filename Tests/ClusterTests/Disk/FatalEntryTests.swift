@@ -31,6 +31,9 @@ struct FatalEntryTests {
         defer { cluster.remove() }
         let tokens = try await makeFatalData(in: cluster)
 
+        // With less memory than before, the first start ends in the check of the default limit.
+        #expect(try !cluster.runUntilDeath("n1").contains(Self.report))
+
         // Each round finds one command.
         var skips: [String] = []
         for _ in 0..<2 {
@@ -122,6 +125,7 @@ struct FatalEntryTests {
         for name in cluster.names {
             try cluster.append([[.raiseLevel(.third)]], to: .init(group: GroupID(0)), at: name)
             try BootstrapMark(directory: cluster.data(name)).remove()
+            try DurableFile.remove(cluster.data(name) + "/new-cluster")
             try cluster.start(name)
         }
         try await cluster.waitUntilReady()

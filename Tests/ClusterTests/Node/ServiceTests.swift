@@ -94,7 +94,7 @@ struct ServiceTests {
         try await cluster.wait(for: "settings=timing.tick ", from: "n1")
 
         try await reload("8KiB}", "1KiB, client: 5}", until: "last_reload_successful 0")
-        try await cluster.wait(for: "cluster.yaml:6: 'limits.client' is not known", from: "n1")
+        try await cluster.wait(for: "cluster.yaml:7: 'limits.client' is not known", from: "n1")
         try await cluster.wait {
             try cluster.words("n1").components(separatedBy: "keys have not changed").count == 3
         }

@@ -54,10 +54,13 @@ final class TestCluster {
         keysPath = directory + "/keys"
         try KeyFile.write(KeyRing(active: .now), to: keysPath)
         let atRest = settings.contains { $0.hasPrefix("at-rest:") } ? [] : [Self.atRest]
+        // So that keys reach all groups.
+        let placement =
+            settings.contains { $0.hasPrefix("database-0:") } ? [] : ["database-0: spread"]
         for (path, count) in [
             (configurationPath, nodeCount), (grownPath, nodeCount + spareCount),
         ] {
-            let lines = ["groups: \(groupCount)", disk] + atRest + settings
+            let lines = ["groups: \(groupCount)", disk] + atRest + placement + settings
             let yaml = Self.yaml(lines, nodeCount: count, ports)
             try yaml.write(toFile: path, atomically: true, encoding: .utf8)
         }

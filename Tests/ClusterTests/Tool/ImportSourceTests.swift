@@ -64,6 +64,12 @@ private func ask(_ port: Int, _ lines: String) throws -> String {
 }
 
 extension TestCluster {
+    /// Returns the source and the options for the user `r`, whose password is `secret`.
+    fileprivate func reader(at port: Int) throws -> String {
+        try "secret".write(toFile: data("password"), atomically: true, encoding: .utf8)
+        return "redis://r@127.0.0.1:\(port) --source-password-file \(data("password"))"
+    }
+
     fileprivate static func withNode(_ body: (TestCluster, Int) async throws -> Void) async throws {
         try await with(nodeCount: 1) { cluster in
             let port = try cluster.port(of: "n1")
@@ -197,7 +203,7 @@ struct ImportSourceTests {
             try cluster.importing("\(other.url) --compare", 69, "without a link")
             try ask(redis.port, "FLUSHALL; ACL SETUSER r on >secret ~* +@read")
             try cluster.importing("\(redis.url) --new-source", 1, "flushed")
-            let reader = "redis://r:secret@127.0.0.1:\(redis.port)"
+            let reader = try cluster.reader(at: redis.port)
             try cluster.importing(reader, 69, "--prefer cluster")
             try cluster.importing("\(reader) --prefer cluster", 0, "+info")
             #expect(try ask(here, "DBSIZE") == ":2")
@@ -272,7 +278,7 @@ struct ImportSourceTests {
             try cluster.importing(redis.url, 0, "600 keys copied")
             let relay = try redis.relay(atScan: 3, "FLUSHALL")
             defer { relay.close() }
-            let line = "redis://r:secret@127.0.0.1:\(relay.port) --prefer source"
+            let line = try cluster.reader(at: relay.port) + " --prefer source"
             #expect(
                 try !cluster.importing(line, 69, "flushed during").contains("run the command again")
             )
@@ -356,7 +362,7 @@ struct ImportSourceTests {
             }
             try ask(second.port, "ACL SETUSER r on >secret ~* +@read +info +select +cluster|nodes")
             try ask(first.port, "ACL SETUSER r on >secret ~* +@read +info")
-            let reader = "redis://r:secret@127.0.0.1:\(first.port)"
+            let reader = try cluster.reader(at: first.port)
             try cluster.importing(reader, 69, "+cluster|nodes")
             try ask(first.port, "ACL SETUSER r +cluster|nodes")
             try cluster.importing(reader, 0, "2 keys copied")

@@ -64,10 +64,10 @@ struct SettingsTests {
 
             let findings = try company.tool("doctor --waive backup", exits: 1)
             #expect(findings.contains("session-keys add --preset connect-redis --database 2"))
-            #expect(findings.contains("'systemctl' is for nodes that systemd runs"))
+            #expect(!findings.contains("systemctl"))
             #expect(
                 findings.matches(of: #/\[(\w+)\] /#).map(\.1)
-                    == "failures tls memory logouts sessions rules".split(separator: " ")
+                    == "failures tls logouts sessions rules".split(separator: " ")
             )
         }
     }
@@ -84,14 +84,18 @@ struct SettingsTests {
             }
             _ = try tool("policy set mobile --preset mobile")
             #expect(
-                try tool("policy set mobile --places").contains("grace: 30 seconds -> (not set)")
+                try tool("policy set mobile --places --replace").contains(
+                    "grace: 30 seconds -> (not set)"
+                )
             )
             let (first, second) = (cluster.data("first"), cluster.data("second"))
             try write("lost 1", to: first)
             try write("# nothing", to: second)
             #expect(
-                try tool("restore backup --node n1 --revoked \(first) --revoked \(second)")
-                    .contains("line 1 says")
+                try tool(
+                    "restore backup --node n1 --data new --revoked \(first) --revoked \(second)"
+                )
+                .contains("line 1 says")
             )
         }
     }

@@ -93,6 +93,6 @@ class Nodes:
 def running(binaries: pathlib.Path, work: pathlib.Path) -> Iterator[Nodes]:
     work.mkdir()
     limits = f"limits: {{max-memory: {MEMORY_MIB}MiB, value-bytes: 4MiB}}"
-    with harness.Nodes(work, harness.sample_configuration(20_000) + limits, binaries) as nodes:
+    with harness.Nodes(work, harness.sample_configuration(20_000) + "database-0: spread\n" + limits, binaries) as nodes:
         nodes.start("prlimit", f"--as={ADDRESS_SPACE_MIB << 20}", "--core=0", binaries / "holdfastd")
         yield Nodes(list(nodes.children.values()))

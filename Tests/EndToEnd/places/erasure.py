@@ -1,13 +1,13 @@
 """Checks docs/operations/erasure.md: searches for one person's data before and after each step."""
 import re
+import uuid
 
 import requests  # type: ignore[import]
 from deployment import NODES, expect_status
 from disks import contents
 from harness import expect, say, wait_until
 from pages import CODE
-from webhooks import Receiver, relay, wait_for_report
-from website import Site, expect_equal, serving
+from website import Site, expect_equal
 
 SUBJECT = "erika-mustermann"
 HOME, AWAY, LATE = "203.0.113.77", "2001:db8:77::77", "198.51.100.77"
@@ -60,23 +60,21 @@ def shown(site: Site, node: str, ids: list[str]) -> bytes:
 
 def follow(site: Site, line: str, **values: str) -> None:
     """Runs a command of the page."""
-    values |= {"SUBJECT": SUBJECT, "CONFIG": "cluster.yaml", "NEW": "new.yaml"}
+    values |= {"SUBJECT": SUBJECT, "CONFIG": "cluster.yaml"}
     site.run("sh", "-c", re.sub(r"\b[A-Z]{3,}\b", lambda word: values[word[0]], line))
 
 
-def restore(site: Site, backup: str, flags: str = "") -> None:
-    _, renew, command = CODE["erasure#Remove it from the disks"]
+def restore(site: Site, backup: str) -> None:
     site.wipe()
-    follow(site, renew)
+    site.config.write_text(re.sub(r"(?m)^cluster-id:.*", f"cluster-id: {uuid.uuid4()}", site.config.read_text()))
     for node in NODES:
-        follow(site, f"{command} {flags}", FILE=backup, NODE=node, DIRECTORY=f"data-dir/{node}")
-    (site.work / "new.yaml").replace(site.config)
+        follow(site, f"holdfast restore {backup} --end-all --config CONFIG --node {node} --data data-dir/{node}")
     site.start()
     site.wait_for_nodes()
 
 
 def try_erasure(site: Site) -> None:
-    (forget,), (backup, *_) = CODE["erasure"], CODE["erasure#Remove it from the disks"]
+    (forget,), backup = CODE["erasure"], "holdfast backup FILE --config CONFIG"
     ids, bystander = live(site), site.api("sessions", subject="bystander")["id"]
     disks = site.data
     follow(site, backup, FILE="before")
@@ -103,18 +101,21 @@ def try_erasure(site: Site) -> None:
     expect_found(contents(site.work / "after"), set(), "the backup after FORGET")
     say("ok: logs, snapshots and the earlier backup still have them all; a new backup has none")
 
-    with serving(Receiver), relay(site):
-        restore(site, "after")
-        wait_for_report(site, "were lost")
+    # So that half a day passes in seconds.
+    site.config.write_text(site.config.read_text() + "snapshot: {interval: 5s}\n")
+    for node in NODES:
+        with site.failure("crash", node):
+            pass
+    wait_until(lambda: contents(site.logs).count(b"erased data has left the disk") >= 2 * len(NODES), "no round ends")
     for node in NODES:
         text = contents(disks / node)
-        expect_found(text, set(), f"the restored directory of {node}")
+        expect_found(text, set(), f"the directory of {node}")
         expect(KEY_VALUE.encode() in text and SUBJECT.encode() in text, "the search misses what the page says remains")
     site.api("sessions/validate", id=bystander)
     expect_equal(site.api("sessions", subject=SUBJECT, device_id=f"{DEVICE_ID}-0")["device_status"], "first", "an old device")
-    say("ok: after the page's steps no file has any; others stay logged in, and the relay reports a loss")
+    say("ok: after the interval no file has any, and others stay logged in")
 
-    restore(site, "before", "--end-all")
+    restore(site, "before")
     expect(AWAY.encode() in shown(site, "n1", ids), "the earlier backup brings no event back")
     follow(site, forget)
     expect_found(shown(site, "n1", ids), set(), "the replies after a second FORGET")

@@ -19,6 +19,7 @@ EXCLUDED = {
     "erasure": "needs unencrypted disks to search: scripts/prove places runs its commands",
     "install": "except 'Start the nodes', needs machines with apt and systemd: see scripts/package --test",
     "kubernetes": "needs kubelets: scripts/package --test kubernetes follows its steps",
+    "members": "its invitations need machines with systemd: see scripts/package --test invitations",
     "monitoring#Prometheus": "configures Prometheus, not a cluster",
 }
 

@@ -4,7 +4,7 @@ import ClusterConfig
 import NodeBasics
 import Testing
 
-@testable import HoldfastServer
+@testable import Transport
 
 @Suite("The choice of the node")
 struct NodeChoiceTests {

@@ -27,7 +27,7 @@ struct SetupCheckTests {
         let (log, options) = (
             RecordedLog(), NodeOptions(config: "c", node: nil, data: data, joins: false)
         )
-        let setup = SetupCheck(options, configuration.nodes[0], NodeKeys(.none), .none, nil)
+        let setup = SetupCheck(options, configuration.nodes[0], data, NodeKeys(.none), .none, nil)
         log.logger.warnOfSetup { setup.checkSettings(configuration, &$0) }
         return log.all(with: " ")
     }
@@ -42,7 +42,7 @@ struct SetupCheckTests {
     @Test(
         "each risk has one",
         arguments: [
-            ("", "relative", "working directory"), ("", "/dev/shm/absent/data", "in memory"),
+            ("", "/dev/shm/absent/data", "in memory"),
             ("", "/absent", "keys file is in the data directory"),
             ("gateway: {trusted-proxies: [128.0.0.0/1]}", "/data", "nearly everybody"),
             ("gateway: {trusted-proxies: ['::/0']}", "/data", "nearly everybody"),

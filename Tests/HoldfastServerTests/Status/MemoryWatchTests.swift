@@ -14,14 +14,13 @@ struct MemoryWatchTests {
     private var watch = MemoryWatch()
 
     /// The sizes are in MiB, on a machine that is sold with 1 GiB.
-    private mutating func warnings(limit: Int = 512, data: Int = 0, resident: Int = 0)
+    private mutating func warnings(limit: Int = 512, resident: Int = 0)
         -> [MemoryWarning]
     {
         watch.physicalBytes = 940 << 20
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         watch.check(
             limit: limit << 20,
-            data: data << 20,
             resident: resident << 20,
             at: .zero,
             logger
@@ -31,12 +30,9 @@ struct MemoryWatchTests {
 
     @Test("a node warns well before the machine is full")
     mutating func sizes() {
-        #expect(warnings(data: 512, resident: 840) == [])
-        #expect(warnings(data: 512, resident: 860) == [.nearlyOut])
+        #expect(warnings(resident: 840) == [])
+        #expect(warnings(resident: 860) == [.nearlyOut])
         #expect(warnings(limit: 640) == [.limitTooHigh])
-        #expect(warnings(limit: 0, data: 400, resident: 500) == [])
-        #expect(warnings(limit: 0, data: 450, resident: 500) == [.noLimit])
-        #expect(warnings(limit: 0, resident: 600) == [.noLimit], "while it loads its data")
     }
 
     @Test("a short wait for a snapshot is counted, and a long one is reported for a while")

@@ -31,6 +31,8 @@ package struct Options: Sendable {
     package var allowsDowngrades: Bool
     /// Whether the operator moves the group within a pool of nodes, which drop it and take it back.
     package var movesReplicas = false
+    /// Whether the new cluster is to keep database 0 together.
+    package var startsTogether = false
     /// Whether the configuration of a node that is added later lists the earlier nodes.
     package var joinersKnowOthers: Bool
     package var network: NetworkOptions

@@ -43,6 +43,7 @@ struct ChaosClient {
         )
         if let user = cluster.user, let password = cluster.password {
             configuration.credentials = .init(user: user, password: password)
+            configuration.allowsUnencryptedPassword = true
         }
         let client = HoldfastClient(
             configuration: configuration,

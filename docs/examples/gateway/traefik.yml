@@ -9,8 +9,7 @@ http:
       forwardAuth: &check
         # Traefik asks one address: a node on this machine, or a balancer such as traefik-balancer.yml.
         # A balancer that passes TLS through needs its name in the nodes' 'transport.names'.
-        # A check may wait two seconds, which bridges an election.
-        address: https://localhost:7401/auth/forward?wait=2000
+        address: https://localhost:7401/auth/forward
         tls: {ca: ca.pem}                  # holdfast certs ca
         trustForwardHeader: false
         # Drops what the browser sent under these names, and copies the node's headers. To PHP and
@@ -21,12 +20,12 @@ http:
     holdfast-aal2:
       forwardAuth:
         <<: *check
-        address: https://localhost:7401/auth/forward?wait=2000&aal=2
+        address: https://localhost:7401/auth/forward?aal=2
     holdfast-poll:
       # For polling, which must not keep an idle user logged in.
       forwardAuth:
         <<: *check
-        address: https://localhost:7401/auth/forward?wait=2000&touch=0
+        address: https://localhost:7401/auth/forward?touch=0
     cors:
       # The other origins whose scripts may act as the user. Put it first on a router: a preflight has no session.
       headers:

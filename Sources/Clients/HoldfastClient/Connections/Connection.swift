@@ -60,12 +60,11 @@ final class Connection: Sendable {
     func open(
         timeout: TimeAmount,
         tls: SharedTLS? = nil,
-        credentials: HoldfastClient.Credentials? = nil,
-        clusterID: String? = nil,
-        application: String? = nil,
+        settings: HoldfastClient.Configuration? = nil,
         resolver: (any Resolver & Sendable)? = nil
     ) {
-        let core = core
+        let (core, credentials) = (core, settings?.credentials)
+        let guardsPassword = credentials != nil && settings?.allowsUnencryptedPassword == false
         let host = tls?.expectedName(at: address.host) ?? address.host
         loop.execute { core.value.start() }
         let helloCommand =
@@ -81,12 +80,16 @@ final class Connection: Sendable {
             resolved.whenComplete { _ in core.value.isLookingUp = false }
         }
         helloCommand.and(context).and(resolved)
-            .flatMap { settings, resolver in
-                let (helloCommand, context) = settings
+            .flatMap { prepared, resolver in
+                let (helloCommand, context) = prepared
                 return self.connect(timeout, resolver).flatMapThrowing { channel in
+                    guard context != nil || !guardsPassword || channel.isWithinHost else {
+                        throw TLSProblem.passwordInClear
+                    }
                     core.value.helloCommand =
-                        helloCommand + (application.map { ["APP", $0] } ?? [])
-                    core.value.uncheckedClusterID = clusterID
+                        helloCommand + (settings?.application.map { ["APP", $0] } ?? [])
+                    core.value.uncheckedClusterID = settings?.clusterID
+                    core.value.proveKeys = settings?.proveKeys
                     let pipeline = channel.pipeline.syncOperations
                     if let context { try pipeline.addTLSClient(context, host: host) }
                     try pipeline.addHandler(core.value)

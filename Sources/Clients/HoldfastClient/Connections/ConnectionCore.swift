@@ -22,6 +22,8 @@ final class ConnectionCore: ChannelInboundHandler {
     var helloCommand = ["HELLO", "3"]
     /// The id that the node must report before it gets a request; `nil` once it has.
     var uncheckedClusterID: String?
+    /// See `Configuration.proveKeys`; `nil` once the proof is sent.
+    var proveKeys: (@Sendable (RESPValue) -> [String]?)?
     private var isAwaitingInfo = false
     private var timer: Scheduled<Void>?
     private var timerDeadline: NIODeadline?
@@ -129,7 +131,7 @@ final class ConnectionCore: ChannelInboundHandler {
         guard machine.phase == .connecting else { return context.close(promise: nil) }
         self.context = context
         machine.connected()
-        write(helloCommand, context)
+        write(proveKeys == nil ? helloCommand : ["HOLDFAST", "NONCE"], context)
         context.flush()
     }
 
@@ -185,12 +187,21 @@ final class ConnectionCore: ChannelInboundHandler {
         }
     }
 
-    /// Returns whether requests may follow. Otherwise closes the connection, or asks the node for
-    /// its cluster id.
+    /// Returns whether requests may follow. Otherwise closes the connection, or sends the
+    /// handshake's next request.
     private func completesHandshake(_ reply: RESPValue) -> Bool {
         if case .error(let text) = reply {
             let refusal = Handshake.loginError(text, after: helloCommand)
             close(refusal?.message ?? "the server refused HELLO: \(text)", refusal: refusal)
+            return false
+        }
+        if let prove = proveKeys.take(), let context {
+            // A proof is valid once, and a later HELLO keeps the login.
+            write(
+                helloCommand.prefix(2) + (prove(reply) ?? []) + helloCommand.dropFirst(2),
+                context
+            )
+            context.flush()
             return false
         }
         guard let expected = uncheckedClusterID, let context else { return true }

@@ -209,13 +209,7 @@ final class Node: Sendable {
     }
 
     private func open(_ connection: Connection, _ timeout: TimeAmount) {
-        connection.open(
-            timeout: timeout,
-            tls: tls,
-            credentials: configuration.credentials,
-            clusterID: configuration.clusterID,
-            application: configuration.application
-        )
+        connection.open(timeout: timeout, tls: tls, settings: configuration)
     }
 
     /// Creates a connection outside the pool. The caller opens it.

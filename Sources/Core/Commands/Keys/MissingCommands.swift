@@ -1,6 +1,8 @@
 // The commands of Redis that Holdfast does not have, so that a refusal can say what is missing.
 
-enum MissingCommands {
+package import HoldfastWire
+
+package enum MissingCommands {
     private static let features: [(feature: String, commands: String)] = [
         (
             "sorted sets",
@@ -25,9 +27,32 @@ enum MissingCommands {
         ("bitmaps", "BITCOUNT BITFIELD BITOP BITPOS GETBIT SETBIT"),
         ("functions, only scripts", "FCALL_RO FCALL FUNCTION"),
         ("commands across databases", "MOVE SWAPDB"),
+        ("HyperLogLogs", "PFADD PFCOUNT PFMERGE"),
+        ("geographic indexes", "GEOADD GEODIST GEOPOS GEORADIUS GEORADIUSBYMEMBER GEOSEARCH"),
+        ("modules", "BF.ADD BF.EXISTS FT.CREATE FT.SEARCH JSON.DEL JSON.GET JSON.SET TS.ADD"),
+        ("timeouts of single fields", "HEXPIRE HEXPIREAT HGETEX HPERSIST HPEXPIRE HSETEX HTTL"),
+        ("sorting", "SORT_RO SORT"),
     ]
 
-    static func feature(of command: String) -> String? { byCommand[command.uppercased()] }
+    private static let marker = "': Holdfast has no "
+
+    /// Returns the error for a command of Redis; `nil` for any other name.
+    static func refusal(of command: String, after start: String = "ERR unknown command")
+        -> ErrorReply?
+    {
+        byCommand[command.uppercased()].map {
+            ErrorReply("\(start) '\(command)\(marker)\($0)")
+        }
+    }
+
+    /// Returns the command of such an error, also from within a script's. It is always a name of
+    /// the table, never a client's text.
+    package static func command(refusedBy error: ErrorReply) -> String? {
+        let parts = error.text.utf8.split(separator: UInt8(ascii: "'"), maxSplits: 2)
+        guard parts.count == 3, parts[2].starts(with: marker.utf8.dropFirst()) else { return nil }
+        let name = String(decoding: parts[1], as: UTF8.self).uppercased()
+        return byCommand[name] == nil ? nil : name
+    }
 
     private static let byCommand = Dictionary(
         uniqueKeysWithValues: features.flatMap { feature, commands in

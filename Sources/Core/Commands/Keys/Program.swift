@@ -141,11 +141,12 @@ extension RequestReader {
         do {
             spec = try command(frame)
         } catch {
-            throw ErrorReply(
-                !knows(frame)
-                    ? "ERR Unknown Redis command called from script"
-                    : "ERR Wrong number of args calling Redis command from script"
-            )
+            guard !knows(frame) else {
+                throw ErrorReply("ERR Wrong number of args calling Redis command from script")
+            }
+            let text = "ERR Unknown Redis command called from script"
+            let name = Self.excerpt(frame, 0, ErrorReply.excerptBytesMax)
+            throw MissingCommands.refusal(of: name, after: text) ?? ErrorReply(text)
         }
         guard spec.row.redis != nil || spec.row.traits.contains(.runsInScripts) else {
             throw forbidden

@@ -23,6 +23,7 @@ package enum NodeStage: Sendable {
 
 /// Which clients the cluster serves, as far as the node knows.
 package enum LoginMode: Sendable {
+    /// There are no users, and the node runs with `--insecure`.
     case open
     /// There are no users yet, and only clients on the node's host are served.
     case localOnly

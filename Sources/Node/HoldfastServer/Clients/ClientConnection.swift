@@ -10,6 +10,7 @@
 
 import ClusterConfig
 import Commands
+import HoldfastTLS
 import HoldfastWire
 import Keyspace
 import Logging
@@ -75,10 +76,9 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         socket = channel.pipeline.syncOperations
         var origin = ClientOrigin()
         origin.address = channel.remoteAddress?.ipAddress ?? ""
-        let isLocal = HostName.isSameHost(channel.localAddress?.ipAddress ?? "?", origin.address)
         origin.mayUseSentinels = port == .standalone && reactor.node.localNode.sentinelPort != nil
         origin.openedAt = MonotonicClock.now()
-        let principal = Principal(.anonymous, at: port, isLocal: isLocal)
+        let principal = Principal(.anonymous, at: port, isLocal: channel.isWithinHost)
         state = ClientState(principal, origin, reactor.view, reactor)
         dispatcher = Dispatcher(state, bounds: reactor.limits.forPipeline)
         pipeline = dispatcher.pipeline
@@ -298,6 +298,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     func refuse(_ reason: ErrorReply, closes: Bool = false) {
         if reason == .tooManyClients { reactor.node.board.refuse() }
         if !state.isFromNode { reactor.meter.recordError(reason.code) }
+        if !state.isStranger { reactor.node.noteIfCommandIsMissing(reason) }
         answerInOrder(RESPValue(reason))
         if closes { closeWhenDone() }
     }

@@ -109,6 +109,7 @@ extension ClientConnection {
             "user": String(decoding: state.shownUser, as: UTF8.self),
             "resp": state.version.rawValue,
             "app": reactor.view.applications.name(of: state.application),
+            "apps": "\(state.has(.admin) ? reactor.view.applications.ids.count : 1)",
         ]
         return fields.map { "\($0)=\($1)" }.joined(separator: " ") + "\n"
     }

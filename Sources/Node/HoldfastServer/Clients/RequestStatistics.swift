@@ -55,6 +55,8 @@ final class RequestStatistics {
         at endpoint: @autoclosure () -> String
     ) {
         let error = reply.asError.map { request.errorLabel ?? $0.code }
+        // A script may have called such a command.
+        if error != nil, let refusal = reply.asError { node.noteIfCommandIsMissing(refusal) }
         activity.last = (request.command, request.arrival)
         let isLogin = request.demand.access == .anyone
         // A wrong password always counts, whatever the client calls itself.

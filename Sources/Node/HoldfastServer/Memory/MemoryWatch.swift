@@ -28,14 +28,13 @@ struct MemoryWatch: Sendable {
         recentlySlowed = min(3_000, max(0, recentlySlowed + slowed - max(1, milliseconds / 10)))
     }
 
-    mutating func check(limit: Int, data: Int, resident: Int, at now: Instant, _ logger: Logger) {
+    mutating func check(limit: Int, resident: Int, at now: Instant, _ logger: Logger) {
         // A host reports somewhat less than its nominal size.
         let usable = hostBytes / 10 * 9
         let new = MemoryWarning.allCases.filter { warning in
             switch warning {
             case .limitTooHigh:
-                limit > 0 && MemoryGovernor.hostBytes(forLimit: limit) / 10 * 8 > hostBytes
-            case .noLimit: limit == 0 && max(2 * data, resident / 2 * 3) > usable
+                MemoryGovernor.hostBytes(forLimit: limit) / 10 * 8 > hostBytes
             case .nearlyOut: resident > usable
             case .slowed: recentlySlowed >= 1_000
             }
@@ -55,11 +54,10 @@ struct MemoryWatch: Sendable {
         warnings = new
     }
 
-    mutating func check(limit: Int, data: Int = 0, _ logger: Logger) {
+    mutating func check(limit: Int, _ logger: Logger) {
         allowedBytes = HostLimits().bytesWithinOwnLimits
         check(
             limit: limit,
-            data: data,
             resident: ProcessStatistics.residentBytes ?? 0,
             at: MonotonicClock.now(),
             logger

@@ -4,7 +4,8 @@
 //
 //     1. Check the configuration, read the keys, and check the rights to the directory.
 //     2. Bind the ports, and start serving HTTP.
-//     3. Wait for free disk space, and check that the directory belongs to this node.
+//     3. Wait for free disk space, and check that the directory belongs to this node, and
+//        that the defaults do its data no harm.
 //     4. Recover the groups from the directory (`NodeRecovery`), and report fatal entries.
 //     5. Start the reactors (one per event loop), and accept clients and peers.
 //
@@ -53,7 +54,8 @@ package struct HoldfastNode: Service {
         let localNode = try options.localNode(in: configuration, logger)
         // Raises the limit of open files.
         _ = OpenFiles.process
-        let directory = options.directory(of: localNode)
+        try options.requireTLS(at: localNode, in: configuration)
+        let directory = try options.directory(of: localNode)
         logger.notice("using the data directory", metadata: ["directory": "\(directory)"])
         manager.starting("reading the keys")
         let keys = try NodeKeys.read(configuration.atRest)
@@ -67,7 +69,7 @@ package struct HoldfastNode: Service {
         var ports = try await Ports.bind(localNode, logger) {
             manager.starting("waiting until the host name has an address of this machine")
         }
-        let setup = SetupCheck(options, localNode, keys, encryption, ports)
+        let setup = SetupCheck(options, localNode, directory, keys, encryption, ports)
         logger.warnOfSetup { setup.run(configuration, &$0) }
         let http = HttpServer(
             gateway: configuration.gateway,
@@ -84,18 +86,7 @@ package struct HoldfastNode: Service {
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
         await space.waitForSpace { manager.starting("waiting for free disk space") }
         do {
-            var recovery = NodeRecovery(
-                configuration: configuration,
-                localNode: localNode,
-                first: options.firstStart(of: localNode),
-                space: space,
-                keys: keys
-            )
-            recovery.starting = { manager.starting($0) }
-            recovery.checkMemory = memoryCheck(limit: configuration.limits.memoryBytesMax, logger)
-            var recovered = try recovery.open(directory, logger)
-            DeathReport(skips: recovery.skips(in: directory), logger: logger).run(on: &recovered)
-            space.faults.set(.applyRecord, recovered.replicas[0].onApply == nil)
+            let recovered = try recover(setup, configuration, space, manager, logger)
             let reactors = recovered.makeReactors(
                 on: Array(loops.makeIterator()),
                 configuration,
@@ -110,6 +101,35 @@ package struct HoldfastNode: Service {
             ports.close()
             throw error
         }
+    }
+
+    /// Runs step 4 of startup, after the last check of step 3.
+    private static func recover(
+        _ setup: SetupCheck,
+        _ configuration: ClusterConfiguration,
+        _ space: DiskSpace,
+        _ manager: ServiceManager,
+        _ logger: Logger
+    ) throws(StartError) -> RecoveredNode {
+        let defaults = DefaultsCheck(configuration, setup.node, space.directory)
+        try defaults.checkData(setup.keys.keys, isStarting: true) {
+            manager.starting("checking the data")
+        }
+        var recovery = NodeRecovery(
+            configuration: configuration,
+            localNode: setup.node,
+            first: setup.options.firstStart(of: setup.node),
+            space: space,
+            keys: setup.keys
+        )
+        recovery.starting = { manager.starting($0) }
+        let limit = configuration.limits.inForce.memoryBytesMax
+        recovery.checkMemory = memoryCheck(limit: limit, logger)
+        var recovered = try recovery.open(space.directory, logger)
+        defaults.recordStart()
+        DeathReport(skips: recovery.skips(in: space.directory), logger: logger).run(on: &recovered)
+        space.faults.set(.applyRecord, recovered.replicas[0].onApply == nil)
+        return recovered
     }
 
     private static func memoryCheck(limit: Int, _ logger: Logger) -> @Sendable () -> Void {
@@ -187,8 +207,9 @@ package struct HoldfastNode: Service {
             async let users: Void = UserWatch(context: context, reactors: reactors).run()
             async let history: Void = context.recordHistory()
             async let links: Void = LinkTest(context: context).run()
+            async let scrub: Void = DiskScrub(context: context, reactors: reactors).run()
             await RemovalWatch(context: context, reactors: reactors).run()
-            _ = await (service, joiners, certificates, users, history, links)
+            _ = await (service, joiners, certificates, users, history, links, scrub)
         }
         let reporter = Task { [context, reactors] in
             await EventReporter(context: context, reactors: reactors).run()

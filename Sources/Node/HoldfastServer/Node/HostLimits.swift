@@ -1,6 +1,7 @@
 // Finds how much memory and how many cores this process can get: the least of the host's, of the
 // limits of its control groups, and of its own limits.
 
+import ClusterConfig
 import Glibc
 import NIOCore
 import TextFiles
@@ -72,4 +73,23 @@ struct HostLimits {
     }
 
     private func lines(_ path: String) -> [Substring] { FileText.systemLines(root + path) }
+}
+
+extension ServerLimits {
+    /// The other half is for logs, snapshots, connections and the program (`MemoryGovernor`). Below
+    /// 480 MiB, they need more than that.
+    static func defaultMemory(of hostBytes: Int) -> Int {
+        let mebibytes = hostBytes >> 20
+        return max(8, min(mebibytes / 2, (mebibytes - 160) * 3 / 4)) << 20
+    }
+
+    /// Read once, before any data is loaded: `bytesWithinOwnLimits` changes with the mappings.
+    private static let hostBytes = min(HostLimits().bytes, HostLimits().bytesWithinOwnLimits)
+
+    /// The limits as this process applies them.
+    var inForce: ServerLimits {
+        var limits = OpenFiles.process.fit(self)
+        if memoryBytesMax == 0 { limits.memoryBytesMax = Self.defaultMemory(of: Self.hostBytes) }
+        return limits
+    }
 }

@@ -67,6 +67,7 @@ final class NodeContext: Sendable {
     let subscribers = NIOLockedValueBox(Subscribers())
     /// Whether database 0 is together; `nil` until that is known. Reactors use their own copies.
     let isTogether = NIOLockedValueBox<Bool?>(nil)
+    let refusedCommands = NIOLockedValueBox(RefusedCommands())
     let history = NIOLockedValueBox(NodeHistory())
     let keys: NodeKeys
     let encryption: Encryption
@@ -91,7 +92,7 @@ final class NodeContext: Sendable {
         disk = DiskThread(store: store, space: space, keys: keys, logger: logger)
         snapshots = SnapshotThread(files: store.snapshots, space: space, keys: keys, logger: logger)
         self.configuration = configuration
-        currentLimits = NIOLockedValueBox(OpenFiles.process.fit(configuration.limits))
+        currentLimits = NIOLockedValueBox(configuration.limits.inForce)
         self.localNode = localNode
         shared = SharedState(
             of: localNode.id,
@@ -184,7 +185,6 @@ final class NodeContext: Sendable {
 
     /// Whether the sessions and values have reached `limits.max-memory`.
     var isMemoryFull: Bool {
-        let limit = limits.memoryBytesMax
-        return limit > 0 && shared.memory.withLockedValue(\.use.data) >= limit
+        shared.memory.withLockedValue(\.use.data) >= limits.memoryBytesMax
     }
 }

@@ -103,7 +103,7 @@ final class NodeReload: Sendable {
             logger.notice("'log-level' has changed, but --log-level overrides it")
         }
         http.apply(new.gateway, connectionsMax: new.limits.httpConnectionsMax)
-        if new.limits != old.limits { apply(OpenFiles.process.fit(new.limits)) }
+        if new.limits != old.limits { apply(new.limits.inForce) }
         logger.notice(
             "the configuration was read again",
             metadata: ["applied": "\(changed.isEmpty ? "nothing" : changed.joined(separator: ","))"]
@@ -129,10 +129,17 @@ final class NodeReload: Sendable {
             || key == "replicas" || key.utf8.reversed().starts(with: "].zone".utf8.reversed())
     }
 
-    /// Whether the key names a node that was added to the file or removed from it. `holdfast
+    /// Whether the key belongs to another node that was added, removed or replaced. `holdfast
     /// members` makes such a change, and no restart is needed.
     private func isMembershipChange(_ key: String, to new: ClusterConfiguration) -> Bool {
-        (new.nodes + context.configuration.nodes).contains { key == "nodes[\($0.name)]" }
+        let old = context.configuration
+        return (new.nodes + old.nodes).contains { node in
+            let prefix = "nodes[\(node.name)]"
+            let isReplaced =
+                node.name != context.localNode.name
+                && new.node(named: node.name)?.id != old.node(named: node.name)?.id
+            return key == prefix || isReplaced && key.hasPrefix(prefix)
+        }
     }
 
     private func apply(_ limits: ServerLimits) {

@@ -68,11 +68,7 @@ final class Housekeeper {
         // A container can be resized.
         if ticks % Limits.hostMemoryTicks == 0 { watch.physicalBytes = HostLimits().bytes }
         if ticks % Limits.memoryCheckTicks == 1 {
-            watch.check(
-                limit: reactor.limits.memoryBytesMax,
-                data: node.board.memoryBytes,
-                node.logger
-            )
+            watch.check(limit: reactor.limits.memoryBytesMax, node.logger)
             watch.unusedBytes = allocator_unused_bytes()
         }
         node.memoryWatch.withLockedValue { $0 = watch }

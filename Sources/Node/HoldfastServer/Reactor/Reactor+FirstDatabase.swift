@@ -13,16 +13,11 @@ extension Reactor {
     /// Notifies all reactors of the placement. `isCurrent` means that this node has caught up with
     /// group 0 since it started.
     func publishFirstDatabase(of group: LocalGroup, isCurrent: Bool) {
-        // A node with another file has stored keys by slot before the decision. They stay there.
-        if group.replica.isTogether == nil, node.board.snapshot().contains(where: { $0.values > 0 })
-        {
-            group.replica.startsTogether = false
-        }
         guard isCurrent, let isTogether = group.replica.isTogether,
             isTogether != node.isTogether.withLockedValue({ $0 })
         else { return }
         node.isTogether.withLockedValue { $0 = isTogether }
-        if isTogether != node.configuration.startsTogether {
+        if isTogether != node.configuration.isTogetherWanted ?? isTogether {
             node.logger.notice(
                 "database 0 keeps the placement of the cluster's first start, not that of the file",
                 metadata: ["database-0": "\(isTogether ? "together" : "spread")"]

@@ -12,11 +12,9 @@ import Synchronization
 extension Reactor {
     func readProcess() -> ProcessReading {
         var reading = ProcessReading()
-        if limits.memoryBytesMax > 0 {
-            reading.residentBytes = ProcessStatistics.residentBytes ?? 0
-        }
+        reading.residentBytes = ProcessStatistics.residentBytes ?? 0
         (reading.hostBytes, reading.unusedBytes) = node.memoryWatch.withLockedValue {
-            ($0.physicalBytes, $0.unusedBytes)
+            ($0.hostBytes, $0.unusedBytes)
         }
         reading.unwrittenBytes = node.snapshots.unwrittenBytes
         reading.spareDiskBytes = node.space.spare

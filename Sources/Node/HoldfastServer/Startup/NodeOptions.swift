@@ -6,6 +6,7 @@ import LogStore
 package import Logging
 import NodeBasics
 import NodeStorage
+import Transport
 
 package struct NodeOptions: Sendable {
     private let file: String?
@@ -13,6 +14,7 @@ package struct NodeOptions: Sendable {
     /// Overrides the configured directory.
     let data: String?
     private let joins: Bool
+    private let isInsecure: Bool
     /// Overrides the configured level.
     let logLevel: Logger.Level?
 
@@ -21,12 +23,14 @@ package struct NodeOptions: Sendable {
         node: String?,
         data: String?,
         joins: Bool,
+        isInsecure: Bool = false,
         logLevel: Logger.Level? = nil
     ) {
         file = config
         self.node = node
         self.data = data
         self.joins = joins
+        self.isInsecure = isInsecure
         self.logLevel = logLevel
     }
 
@@ -40,7 +44,9 @@ package struct NodeOptions: Sendable {
             )
         }
         do {
-            return try ClusterConfiguration(path: path)
+            var configuration = try ClusterConfiguration(path: path)
+            configuration.isInsecure = isInsecure
+            return configuration
         } catch {
             throw .reason(.configuration("\(error)" + adviceForUnreadableFile))
         }
@@ -60,11 +66,7 @@ package struct NodeOptions: Sendable {
     }
 
     func choice(in configuration: ClusterConfiguration) throws(StartError) -> NodeChoice {
-        if let node { return try NodeChoice(named: node, by: "--node", in: configuration) }
-        if let name = getenv("HOLDFAST_NODE").map({ String(cString: $0) }), !name.isEmpty {
-            return try NodeChoice(named: name, by: "HOLDFAST_NODE", in: configuration)
-        }
-        return NodeChoice(on: .this, in: configuration)
+        try NodeChoice(option: node, in: configuration)
     }
 
     /// Returns the node to start, and logs why it is this one.
@@ -88,10 +90,27 @@ package struct NodeOptions: Sendable {
         joins || node.joins ? .join : .bootstrap
     }
 
-    /// The data directory as it was given, which may be relative.
-    func givenDirectory(of node: NodeConfiguration) -> String { data ?? node.defaultDirectory }
+    func directory(of node: NodeConfiguration) throws(StartError) -> String {
+        do {
+            return try node.directory(overriddenBy: data)
+        } catch {
+            throw .reason(data == nil ? .configuration(error.problem) : .usage(error.problem))
+        }
+    }
 
-    func directory(of node: NodeConfiguration) -> String {
-        DataPath.resolve(givenDirectory(of: node))
+    /// Throws if passwords and session ids could cross a network unencrypted.
+    func requireTLS(at node: NodeConfiguration, in configuration: ClusterConfiguration)
+        throws(StartError)
+    {
+        guard !isInsecure, configuration.allowsPlainText(at: node) else { return }
+        throw .reason(
+            .configuration(
+                "\(node.name) is not only on loopback, and \(path) does not demand TLS: the "
+                    + "network "
+                    + "could read all session ids, and act as a node. Set 'transport: {peers: tls, "
+                    + "clients: tls}', in a running cluster by the steps in "
+                    + "docs/operations/certificates.md; or accept that with --insecure"
+            )
+        )
     }
 }

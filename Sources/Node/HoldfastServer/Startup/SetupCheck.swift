@@ -8,25 +8,27 @@ import Logging
 import NodeBasics
 import NodeStorage
 import Sealing
+import TextFiles
 import Transport
 
 struct SetupCheck: Sendable {
     let options: NodeOptions
     let node: NodeConfiguration
     let encryption: Encryption
-    private let keys: NodeKeys
+    let keys: NodeKeys
     private let isHidden: Bool
     private let directory: String
 
     init(
         _ options: NodeOptions,
         _ node: NodeConfiguration,
+        _ directory: String,
         _ keys: NodeKeys,
         _ encryption: Encryption,
         _ ports: Ports?
     ) {
         (self.options, self.node, self.keys, self.encryption) = (options, node, keys, encryption)
-        (isHidden, directory) = (ports?.isHidden == true, options.directory(of: node))
+        (isHidden, self.directory) = (ports?.isHidden == true, absolutePath(directory))
     }
 
     func run(_ configuration: ClusterConfiguration, _ found: inout [SetupWarning]) {
@@ -89,6 +91,7 @@ struct SetupCheck: Sendable {
         guard case let reasons = problems.compactMap(\.self), !reasons.isEmpty else { return }
         found.warning(
             "the node would not start again: put the right file back, before any node restarts",
+            mendedBy: .reload,
             ["reason": reasons.joined(separator: "; ")]
         )
     }
@@ -100,20 +103,12 @@ struct SetupCheck: Sendable {
         found.warning(
             "the configuration file has changed, but was not read again: send SIGHUP",
             check: .settings,
+            mendedBy: .reload,
             ["settings": edited.joined(separator: ",")]
         )
     }
 
     private func checkStorage(_ atRest: AtRest, _ found: inout [SetupWarning]) {
-        if !DataPath.isAbsolute(options.givenDirectory(of: node)) {
-            found.warning(
-                """
-                the data directory depends on the working directory: set 'data' or --data to the \
-                absolute path of this node's data
-                """,
-                ["directory": directory]
-            )
-        }
         if DirectoryAccess(directory).isInMemory {
             found.warning(
                 """
@@ -131,7 +126,7 @@ struct SetupCheck: Sendable {
         }
         let folder = directory + (directory.utf8.last == UInt8(ascii: "/") ? "" : "/")
         if case .file(let path)? = atRest.source,
-            DataPath.resolve(path).utf8.starts(with: folder.utf8)
+            absolutePath(path).utf8.starts(with: folder.utf8)
         {
             found.warning(
                 """
@@ -145,12 +140,9 @@ struct SetupCheck: Sendable {
 
     private func checkNetwork(_ configuration: ClusterConfiguration, _ found: inout [SetupWarning])
     {
-        if configuration.transport == nil, !HostName.isLoopback(node.host) {
+        if configuration.isInsecure {
             found.warning(
-                """
-                connections are not encrypted. Add 'transport: {peers: both, clients: both}' to \
-                the configuration of all nodes, then replace 'both' by 'tls'
-                """,
+                "--insecure lifts the demand for TLS and users: set up both, and start without it",
                 check: .tls
             )
         }
@@ -184,7 +176,7 @@ struct SetupCheck: Sendable {
     }
 
     static func check(_ gateway: Gateway, _ found: inout [SetupWarning]) {
-        func warn(_ text: String) { found.warning(text, check: .gateway) }
+        func warn(_ text: String) { found.warning(text, check: .gateway, mendedBy: .reload) }
         if gateway.trustedProxies.contains(where: \.isWide) {
             warn(
                 """

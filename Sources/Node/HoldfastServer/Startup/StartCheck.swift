@@ -29,7 +29,7 @@ package struct StartCheck {
         var lines = ["\(options.path) is valid: \(count) \(count == 1 ? "node" : "nodes")"]
         switch choice {
         case .one(let node, let reason) where isHere(node, configuration):
-            let directory = options.directory(of: node)
+            let directory = try options.directory(of: node)
             let user = try becomeOwner(of: directory)
             let found = try await check(node, directory, configuration)
             lines.append("this is \(node.name) (\(reason))\(user): \(found)")
@@ -42,7 +42,7 @@ package struct StartCheck {
             // One directory cannot be that of several nodes.
             if options.data != nil { _ = try choice.require() }
             for node in nodes where isHere(node, configuration) {
-                let directory = options.directory(of: node)
+                let directory = try options.directory(of: node)
                 lines.append("\(node.name): \(try await check(node, directory, configuration))")
             }
             lines.append("\(problem), so a start needs --node or HOLDFAST_NODE")
@@ -58,7 +58,7 @@ package struct StartCheck {
             return true
         }
         // Any machine can listen on 0.0.0.0, and `host` may be a translated address.
-        return FileStatus(node.defaultDirectory) != nil
+        return node.dataDirectory.flatMap { FileStatus($0) } != nil
             && !configuration.nodes.contains { machine.has($0.host) == true }
     }
 
@@ -76,21 +76,23 @@ package struct StartCheck {
         _ directory: String,
         _ configuration: ClusterConfiguration
     ) async throws(StartError) -> String {
+        try options.requireTLS(at: node, in: configuration)
         let keys = try NodeKeys.read(configuration.atRest)
         var memory = MemoryWatch()
-        memory.check(limit: configuration.limits.memoryBytesMax, logger)
+        memory.check(limit: configuration.limits.inForce.memoryBytesMax, logger)
         let encryption = try Encryption(of: node, in: configuration, atRest: keys.keys.ring, logger)
         let access = DirectoryAccess(directory)
         try access.require()
+        // While the ports are held, no node can start and find its directory locked.
         var bound: Ports?
+        defer { bound?.close() }
         do throws(StartError) {
             bound = try await Ports.bind(node, logger)
-            bound?.close()
         } catch {
             guard access.isInUse else { throw error }
         }
         let ports = bound == nil ? "the node is running" : "the ports are free"
-        let setup = SetupCheck(options, node, keys, encryption, bound)
+        let setup = SetupCheck(options, node, directory, keys, encryption, bound)
         logger.warnOfSetup { setup.checkSettings(configuration, &$0) }
         let recovery = NodeRecovery(
             configuration: configuration,
@@ -109,6 +111,12 @@ package struct StartCheck {
             }
         } catch {
             throw .reason(FatalReason(error))
+        }
+        let defaults = DefaultsCheck(configuration, node, directory)
+        if bound == nil {
+            try await defaults.checkRunningNode()
+        } else {
+            try defaults.checkData(keys.keys, isStarting: false) {}
         }
         if !hasData, recovery.first == .bootstrap {
             _ = try recovery.foundingMembers(in: directory)
@@ -142,6 +150,7 @@ package struct StartCheck {
         _ configuration: ClusterConfiguration,
         _ problem: String
     ) throws(StartError) -> String {
+        for node in configuration.nodes { try options.requireTLS(at: node, in: configuration) }
         var unchecked = ["data directories", "ports"]
         if configuration.transport?.files != nil { unchecked.append("certificates") }
         var checked = ""

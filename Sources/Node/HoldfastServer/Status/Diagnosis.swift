@@ -23,9 +23,13 @@ struct Diagnosis: Sendable {
             let details = warning.fields.mapValues(KeySourceError.withoutOutput)
             return .map([
                 .init("message", .text(warning.message)), .init("details", .map(of: details)),
+                .init("needs", .text(warning.activation.rawValue)),
             ])
         }
+        let refused = node.refusedCommands.withLockedValue { $0.counts(at: MonotonicClock.now()) }
         return .map([
+            .init("platform", .text(Platform.ofThisProcess.rawValue)),
+            .init("refused-commands", .map(of: refused.mapValues { "\($0)" })),
             .init("setup", .array(setup)), .init("settings", .map(of: reloader?.settings ?? [:])),
             .init("metrics", .text(http.map { Metrics(of: node, $0).text } ?? "")),
             .init("warnings", .array(RecentWarnings.process.withLockedValue(\.all).map(\.reply))),

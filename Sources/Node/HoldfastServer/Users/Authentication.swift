@@ -116,7 +116,9 @@ struct Authentication {
                 // No WRONGPASS at a starting node: the password may be newer than its users.
                 let doubt =
                     ErrorReply.usersUnknown.text + ". The name or the password may also be wrong"
-                return refuseLogin(isStarting ? doubt : Self.wrongPasswordError, completion)
+                let hint =
+                    credentials.user == nil ? " No name was sent, which means 'default'." : ""
+                return refuseLogin(isStarting ? doubt : Self.wrongPasswordError + hint, completion)
             }
             guard access.accepts(user, wasAsked: client.hasMissedLogin) else {
                 return completion(ErrorReply.usersUnknown.text)

@@ -25,7 +25,7 @@ extension Reactor {
         let haveUsersChanged =
             !node.users.isAhead(of: group.replica.applied)
             && node.users.replace(with: group.replica.machine.userList)
-        let (old, access) = (node.users.access, currentAccess(by: group))
+        let (old, access) = (node.users.access, currentAccess)
         node.users.access = access
         publishFirstDatabase(of: group, isCurrent: access.stage != .starting)
         guard haveUsersChanged || haveApplicationsChanged || access != old else { return }
@@ -45,12 +45,11 @@ extension Reactor {
         view.access.hasApplications = view.hasApplications
     }
 
-    private func currentAccess(by group: LocalGroup) -> AccessPolicy {
+    private var currentAccess: AccessPolicy {
         var access = AccessPolicy(node.users.stage(isPlaced: node.board.isPlaced), .users)
         access.hasKeys = node.encryption.login.hasKeys
-        // Without the cluster's keys, refusing remote clients would also lock out the other nodes.
         if node.users.all.isEmpty {
-            access.mode = group.replica.isClosed && access.hasKeys ? .localOnly : .open
+            access.mode = node.configuration.isInsecure ? .open : .localOnly
         }
         return access
     }
@@ -65,7 +64,7 @@ extension Reactor {
             )
         }
         if (access.stage, access.mode) == (.member, .open),
-            (old.stage, old.mode) != (.member, .open), !HostName.isLoopback(node.localNode.host)
+            (old.stage, old.mode) != (.member, .open), !node.localNode.isOnLoopback
         {
             node.logger.warning(
                 "any client that reaches this node may run all commands: run 'holdfast users add'"

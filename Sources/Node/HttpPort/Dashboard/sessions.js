@@ -45,12 +45,16 @@ const sessionTable = new PagedTable("sessions", sessionHeads, (session) => [
 const historyHeads = ["Time", "Event", "Session", "Details", "By", "Address"];
 const historyTable = new PagedTable("history", historyHeads, (event) => [
   withDetail(moment(event.at), event.firstAt && `since ${moment(event.firstAt)}`),
-  element("span", repeated(event.kind, event.count), { class: isSign(event) ? "bad" : "" }),
+  element("span", repeated(nameOf(event), event.count), { class: isSign(event) ? "bad" : "" }),
   shortHandle(event.handle), event.reason, event.by, event.ip,
 ]);
 
 const isSign = ({ kind, reason }) =>
   ["two-places", "mismatch"].includes(kind) || (kind === "used-after-end" && ["rotated", "refreshed"].includes(reason));
+
+/** One kind stands both for a sign of theft, and for a client that has not noticed its logout. */
+const nameOf = (event) =>
+  event.kind !== "used-after-end" ? event.kind : isSign(event) ? "old token reused" : "tried after its end";
 
 /** Folds each run of new ids and renewals into one row for each kind and address. */
 function folded(events) {

@@ -50,7 +50,7 @@ function showTiles(cluster, all) {
     tile(compact(sum(all, "requests")), "requests a second", part),
     tile(share === null ? "–" : `${compact(share)} %`, "of requests fail", part, share > 1 ? "bad" : ""),
     tile(events("logins"), "logins a second"),
-    tile(events("logouts"), "logouts a second", prevented > 0 && `${counted(prevented, "revival")} prevented`),
+    tile(events("logouts"), "logouts a second", prevented > 0 && `${counted(prevented, "late save")} dropped`),
     tile(events("expired"), "expired a second"),
     tile(compact(sum(all, "refused")), "refusals a second", part));
 }

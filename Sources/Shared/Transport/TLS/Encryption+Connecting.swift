@@ -32,6 +32,10 @@ extension Encryption {
         }
         let connectPlaintext: @Sendable () -> EventLoopFuture<any Channel> = {
             connectTCP().flatMapThrowing { channel in
+                guard !self.guardsPasswords || channel.isWithinHost else {
+                    channel.close(promise: nil)
+                    throw Failure(description: "\(TLSProblem.passwordInClear)", isDistrust: true)
+                }
                 try channel.pipeline.syncOperations.addHandler(makeHandler())
                 return channel
             }

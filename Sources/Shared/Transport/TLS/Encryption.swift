@@ -45,6 +45,8 @@ package final class Encryption: Sendable {
     private let state: Mutex<Result<TLSContexts, Failure>>
     /// The credentials with which this process logs in to nodes.
     package let login: Login
+    /// Whether to refuse connections that cross a network without TLS.
+    let guardsPasswords: Bool
     /// The source of the keys for connections, if they differ from the at-rest keys.
     private let transportKeys: KeySource?
     /// The id from which a node derives its authorities; `nil` in a client program.
@@ -71,6 +73,7 @@ package final class Encryption: Sendable {
         verification: PeerVerification,
         contexts: Result<TLSContexts, Failure>,
         login: Login = Login(),
+        guardsPasswords: Bool = false,
         keys: KeySource? = nil,
         authority: ClusterID? = nil,
         localNode: NodeConfiguration? = nil,
@@ -79,6 +82,7 @@ package final class Encryption: Sendable {
         self.transport = transport
         self.verification = verification
         self.login = login
+        self.guardsPasswords = guardsPasswords
         transportKeys = keys
         self.authority = authority
         self.localNode = localNode
@@ -114,7 +118,8 @@ package final class Encryption: Sendable {
     /// cannot be read, each connection that requires TLS fails with the reason.
     package convenience init(
         _ configuration: ClusterConfiguration,
-        as user: (name: String, password: String)? = nil
+        as user: (name: String, password: String)? = nil,
+        guardsPasswords: Bool = false
     ) {
         var ring: KeyRing?
         let contexts: Result<TLSContexts, Failure>
@@ -134,7 +139,8 @@ package final class Encryption: Sendable {
             transport: configuration.tlsTransport,
             verification: .node(of: configuration.cluster),
             contexts: contexts,
-            login: Login(of: configuration.cluster, ring, as: user)
+            login: Login(of: configuration.cluster, ring, as: user),
+            guardsPasswords: guardsPasswords
         )
     }
 
@@ -142,7 +148,8 @@ package final class Encryption: Sendable {
     /// certificates of the authorities to trust.
     package convenience init(
         trusting file: String?,
-        as user: (name: String, password: String)? = nil
+        as user: (name: String, password: String)? = nil,
+        guardsPasswords: Bool = false
     ) {
         var transport: Transport?
         var contexts: Result<TLSContexts, Failure> = .failure(Self.notConfigured)
@@ -157,7 +164,8 @@ package final class Encryption: Sendable {
             transport: transport,
             verification: .host,
             contexts: contexts,
-            login: Login(as: user)
+            login: Login(as: user),
+            guardsPasswords: guardsPasswords
         )
     }
 
@@ -262,12 +270,14 @@ package final class Encryption: Sendable {
                 the certificate does not contain the node's 'host': clients that check names \
                 refuse it
                 """,
+                mendedBy: .reload,
                 ["certificate": "\(files.certificate)", "host": "\(localNode.host)"]
             )
         }
         if certificate.expires <= Date() {
             found.warning(
                 "an intermediate certificate has expired: clients that need it refuse the node",
+                mendedBy: .reload,
                 ["certificate": "\(files.certificate)"]
             )
         }

@@ -19,7 +19,10 @@ package struct DirectoryAccess {
         ["log.db", "log.db-wal", "log.db-shm", "durable", "votes", "applying"]
         + readNames.map { $0 + ".new" }
     /// The files that a node only reads or replaces.
-    static let readNames = ["founders", "founding", "peers", "restored", "upgrade", "identity"]
+    static let readNames = [
+        "founders", "founding", "new-cluster", "peers", "restored", "upgrade", "max-memory",
+        "identity",
+    ]
 
     package init(_ path: String) { self.path = path }
 

@@ -236,6 +236,22 @@ struct Journal {
         return count
     }
 
+    /// Sets whether pages are overwritten with zeros when they become free.
+    func setWipesFreedPages(_ wipes: Bool) throws {
+        try database.executeScript("PRAGMA secure_delete = \(wipes ? "ON" : "FAST")")
+    }
+
+    /// Adds a row of zeros before the start of the journal, which counts as obsolete.
+    func insertFiller(bytes: Int) throws {
+        try database.execute(
+            """
+            INSERT INTO journal (sequence, row)
+            SELECT min(0, ifnull(min(sequence), 0)) - 1, zeroblob(?) FROM journal
+            """,
+            [.integer(Int64(bytes))]
+        )
+    }
+
     /// Copies the write-ahead log into the database. `truncatingWAL` also truncates its file.
     func checkpoint(truncatingWAL: Bool = false) throws {
         try database.checkpoint(truncatingWAL: truncatingWAL)

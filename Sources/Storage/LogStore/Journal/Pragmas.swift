@@ -13,10 +13,9 @@ enum Pragmas {
         // The store runs checkpoints itself, on this connection.
         ("wal_autocheckpoint", "0", "0"),
         ("journal_size_limit", "\(Limits.walBytesMax)", "\(Limits.walBytesMax)"),
-        // Debian's default overwrites all removed data with zeros, through the write-ahead log.
-        // Encrypted data does not need that, and unencrypted data would remain in the file system's
-        // free blocks anyway.
-        ("secure_delete", "OFF", "0"),
+        // Debian's default, ON, writes zeros for all removed data, through the write-ahead log.
+        // FAST clears only pages that are written anyway, and leaves the others to the next scrub.
+        ("secure_delete", "FAST", "2"),
     ]
 
     static func apply(to database: Database) throws {

@@ -97,9 +97,11 @@ package struct SnapshotFiles: Sendable {
         try format?.raise(to: level) ?? false
     }
 
-    /// Removes the snapshots of a group whose log was dropped.
-    package func removeAll(of group: GroupID) throws(LogStoreError) {
-        for name in try names(of: group) { try removeFile(path(name)) }
+    /// Removes the snapshots of a group whose log was dropped, or now starts after `index`.
+    package func removeAll(of group: GroupID, before index: LogIndex? = nil) throws(LogStoreError) {
+        for name in try names(of: group) where index.map({ name.position.index < $0 }) ?? true {
+            try removeFile(path(name))
+        }
         try DataDirectory.sync(directory)
     }
 

@@ -44,6 +44,8 @@ package final class DiskThread: @unchecked Sendable {
         var isClosed = false
         /// Whether there may be something to clean.
         var needsCleaning = true
+        /// Whether a scrub is to start after the waiting batches, and whether one is running.
+        var (needsScrub, isScrubbing) = (false, false)
         /// The number of units of `Work` started. `DiskWatch` detects a stall if it stops growing.
         var workCount: UInt64 = 0
     }
@@ -99,6 +101,14 @@ package final class DiskThread: @unchecked Sendable {
         checkSpace()
     }
 
+    /// Overwrites the data that the batches submitted so far make obsolete.
+    package func startScrubbing() {
+        state.withLockedValue { $0.needsScrub = true }
+        startCleaning()
+    }
+
+    package var isScrubbing: Bool { state.withLockedValue { $0.needsScrub || $0.isScrubbing } }
+
     package var storeTimes: Histogram { times.withLockedValue { $0 } }
 
     /// Returns the sums of the writes since the last call.
@@ -116,6 +126,7 @@ package final class DiskThread: @unchecked Sendable {
         var batches: [DiskBatch]
         var bytes: Int
         var shouldClean: Bool
+        var startsScrub: Bool
     }
 
     /// Writes and cleans until no work is left, the disk is full, or the store is closed.
@@ -140,6 +151,7 @@ package final class DiskThread: @unchecked Sendable {
                         $0.bytes += next.bytes
                     }
                 }
+                if next.startsScrub { try store.startScrubbing() }
                 if next.shouldClean { try clean() }
                 // The reactors were already notified, so the checkpoint does not delay these
                 // batches.
@@ -164,7 +176,14 @@ package final class DiskThread: @unchecked Sendable {
             // A write may create more to clean, and a slice that is not due yet is still needed.
             // `clean` sets the flag again if its slice leaves work.
             state.needsCleaning = !batches.isEmpty || !shouldClean
-            return Work(batches: batches, bytes: bytes, shouldClean: shouldClean)
+            let startsScrub = state.needsScrub && state.waiting.isEmpty
+            if startsScrub { (state.needsScrub, state.isScrubbing) = (false, true) }
+            return Work(
+                batches: batches,
+                bytes: bytes,
+                shouldClean: shouldClean,
+                startsScrub: startsScrub
+            )
         }
     }
 
@@ -212,7 +231,10 @@ package final class DiskThread: @unchecked Sendable {
     private func clean() throws(LogStoreError) {
         let cleaning = try store.clean(freeBytes: space.spare)
         lastSlice = MonotonicClock.now()
-        if cleaning == .unfinished { state.withLockedValue { $0.needsCleaning = true } }
+        state.withLockedValue {
+            if cleaning == .unfinished { $0.needsCleaning = true }
+            $0.isScrubbing = store.isScrubbing
+        }
         keys.record(journal: store.keysInUse)
     }
 

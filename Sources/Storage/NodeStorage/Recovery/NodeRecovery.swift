@@ -318,8 +318,12 @@ package struct NodeRecovery {
         // The cluster is new if this process creates first snapshots with members, or if the node
         // was restarted while it waited for the others. A mark without a version does not count:
         // the others may have got all agreements, and may have served clients at level 1.
-        let isMarkedNew = try BootstrapMark(directory: directory).hasVersion
-        let isNewCluster = isMarkedNew || (isNew && initialMembers != .none)
+        let mark = NewClusterMark(directory: directory)
+        if try BootstrapMark(directory: directory).hasVersion || isNew && initialMembers != .none {
+            try mark.create(startsTogether: configuration.startsTogether)
+        }
+        let startsTogether = try mark.startsTogether
+        let isNewCluster = startsTogether != nil
         var replicas: [Replica] = []
         for group in contents.groups {
             if group.snapshot == nil { starting("creating the groups") }
@@ -330,8 +334,7 @@ package struct NodeRecovery {
                 contents.store.snapshots
             )
             replica.isNewCluster = isNewCluster
-            replica.startsInProtectedMode = startsInProtectedMode
-            replica.startsTogether = configuration.startsTogether && group.group.rawValue == 0
+            replica.startsTogether = startsTogether == true && group.group.rawValue == 0
             replicas.append(replica)
         }
         admissions.setJoining(replicas.allSatisfy { $0.raft.membership.members.isEmpty })
@@ -374,13 +377,6 @@ package struct NodeRecovery {
         else { return agreement }
         try agreement?.finish()
         return nil
-    }
-
-    /// Whether a new cluster refuses remote clients until it has users. This needs keys, by which
-    /// nodes recognize each other. It stays off without a `transport` section.
-    private var startsInProtectedMode: Bool {
-        guard let transport = configuration.transport else { return false }
-        return (transport.keys ?? configuration.atRest.source) != nil
     }
 
     private func report(_ restored: RestoreRecord, _ logger: Logger) {

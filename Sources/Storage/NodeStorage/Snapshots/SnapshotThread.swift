@@ -362,6 +362,16 @@ package final class SnapshotThread: @unchecked Sendable {
         }
     }
 
+    /// Removes the snapshots that the log no longer continues, and reports whether that worked.
+    package func removeSnapshots(
+        before indexes: [GroupID: LogIndex],
+        then done: @escaping @Sendable (Bool) -> Void
+    ) {
+        perform {
+            done(indexes.allSatisfy { (try? self.files.removeAll(of: $0, before: $1)) != nil })
+        }
+    }
+
     private func isWriting(_ group: GroupID) -> Bool {
         activeWrite?.job.group == group
             || state.withLockedValue { $0.writes.contains { $0.group == group } }

@@ -95,7 +95,7 @@ package struct Salvage {
             var machine = machines.removeValue(forKey: group.group)!
             let mark: SnapshotMark
             do {
-                mark = try apply(group, to: &machine)
+                mark = try group.replay(on: &machine)
             } catch {
                 throw StartError.reason(
                     .damage("\(directory) has an entry that cannot be read: \(error)")
@@ -147,30 +147,5 @@ package struct Salvage {
                 )
             )
         }
-    }
-
-    /// Applies the entries after the snapshot, like a replica.
-    private func apply(
-        _ group: RecoveredGroup,
-        to machine: inout StateMachine
-    ) throws(DecodeError) -> SnapshotMark {
-        // `DirectoryContents` returns only groups with a snapshot.
-        var mark = group.snapshot!
-        // A snapshot from a leader may have replaced a log that diverged from it.
-        let logContinuesSnapshot =
-            mark.position == group.base || group.entries.contains { $0.position == mark.position }
-        guard logContinuesSnapshot else { return mark }
-        for entry in group.entries where entry.index > mark.position.index {
-            mark.position = entry.position
-            guard case .command(let payload) = entry.content else { continue }
-            var commands = try EntryPayload(decoding: payload)
-            machine.beginEntry(
-                at: commands.time,
-                commandCount: commands.count,
-                index: entry.index.rawValue
-            )
-            while let command = try commands.next() { _ = machine.apply(command) }
-        }
-        return mark
     }
 }

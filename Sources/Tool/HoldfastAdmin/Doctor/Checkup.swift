@@ -3,7 +3,7 @@
 
 import ClusterConfig
 import ClusterStatus
-import NodeBasics
+package import NodeBasics
 import Sealing
 
 package struct Checkup {
@@ -12,13 +12,12 @@ package struct Checkup {
     private static let listSecondsMax: Int64 = 600
     private static let certificateSecondsMin: Int64 = 21 * 86_400
 
-    private static let reload = Finding.Step.systemctl("reload holdfast")
-
     package private(set) var findings: [Finding] = []
-    private let facts: ClusterFacts
+    let facts: ClusterFacts
     private let verdict: ClusterVerdict
 
     package var notes: [String] { status.notes }
+    package var platform: Platform { facts.platform }
     private var status: ClusterStatus { facts.status }
     private var answering: [NodeReport] { status.nodes.filter { $0.isMember && $0.problem == nil } }
 
@@ -37,6 +36,7 @@ package struct Checkup {
         }
         checkHealth()
         checkRedundancy()
+        checkPaths()
         checkSecurity()
         checkMemory()
         checkBackups()
@@ -104,10 +104,12 @@ package struct Checkup {
             if node.problem != nil {
                 (
                     "Check its machine and network. End it if it hangs, and start it there",
-                    .systemctl("start holdfast")
+                    .start
                 )
+            } else if !node.waitsFor.isEmpty {
+                ("A new cluster needs all its nodes once. Start the missing ones", .start)
             } else if node.isMemoryFull {
-                ("Raise 'limits.max-memory' (docs/operations/full-memory.md), and run", Self.reload)
+                ("Raise 'limits.max-memory' (docs/operations/full-memory.md), and run", .reload)
             } else if [.low, .full].contains(node.disk) {
                 ("Free some space (docs/operations/full-disk.md), and check", .tool("status"))
             } else if !node.storageFaults.isEmpty {
@@ -136,7 +138,7 @@ package struct Checkup {
         let isPlaced = status.isPlaced || configuration?.hasReplicas == true
         var (byHost, byZone) = (facts.nodes, facts.nodes)
         for (index, node) in facts.nodes.enumerated() {
-            byHost[index].zone = "host \(node.host)"
+            byHost[index].zone = "host \(facts.machine(of: node))"
             byZone[index].zone = (node.zone ?? configuration?.zone(of: node.name)).map {
                 "zone \($0)"
             }
@@ -153,6 +155,28 @@ package struct Checkup {
                 .tool(isPlaced ? "rebalance" : "can-stop NODE")
             )
         }
+    }
+
+    /// Checks what clients meet on their way, which the nodes' own health does not show.
+    private mutating func checkPaths() {
+        for (port, nodes) in facts.closedPorts.sorted(by: { $0.key < $1.key }) {
+            add(
+                .ports,
+                "This machine cannot reach the \(port) of \(nodes.joined(separator: ", ")). If its "
+                    + "clients cannot either, they have no failover",
+                "Open the port in the firewalls, or accept that",
+                .tool("doctor --waive ports")
+            )
+        }
+        guard !facts.refusedCommands.isEmpty else { return }
+        let counts = facts.refusedCommands.sorted { $0.key < $1.key }.map { "\($0) (\($1) times)" }
+        add(
+            .commands,
+            "Within the last day, clients have sent commands that Holdfast lacks: "
+                + "\(counts.joined(separator: ", ")). Jobs may be accepted, and never run",
+            "Give queues and caches a Redis of their own (docs/guides/redis.md), or accept that",
+            .tool("doctor --waive commands")
+        )
     }
 
     private mutating func checkSecurity() {
@@ -184,27 +208,19 @@ package struct Checkup {
                 .certificates,
                 "\(ending): the certificate ends within 21 days, and then no client can connect",
                 "Renew the file of 'transport.certificate', and run there",
-                Self.reload
+                .reload
             )
         }
     }
 
     private mutating func checkMemory() {
         let remedy =
-            "Set 'limits.max-memory' to half of the machine's memory, or add memory. Then run there"
-        if let unlimited = names({ $0.memoryBytesMax == 0 }) {
-            add(
-                .memory,
-                "\(unlimited): memory has no limit, so a flood of logins kills the node",
-                remedy,
-                Self.reload
-            )
-        }
-        for warning in MemoryWarning.allCases where warning != .noLimit {
+            "Remove 'limits.max-memory', which then is half of the machine's memory, or add memory"
+        for warning in MemoryWarning.allCases {
             guard let nodes = names({ $0.memoryWarnings.contains(warning) }) else { continue }
             let risk =
                 warning == .limitTooHigh ? ", so the node can be killed before it is full" : ""
-            add(.memory, "\(nodes): \(warning.text)\(risk)", remedy, Self.reload)
+            add(.memory, "\(nodes): \(warning.text)\(risk)", remedy, .reload)
         }
         for warning in status.fullShares {
             add(
@@ -232,14 +248,14 @@ package struct Checkup {
         let ages = [\NodeReport.lastBackup, \.lastLogoutList].map { time in
             answering.map { facts.now - Int64(clamping: $0[keyPath: time]) }.min() ?? 0
         }
-        let remedy = "Prepare a machine as docs/operations/backup-service.md says, and run there"
+        let remedy = "Set up backups as docs/operations/backup-service.md says, or mend them"
         if ages[0] > Self.backupSecondsMax {
             add(
                 .backup,
                 "No backup is newer than three hours: if the disks are lost, so are sessions, "
                     + "users and rules",
                 remedy,
-                .systemctl("enable --now holdfast-backup.timer && systemctl start holdfast-backup")
+                .backups
             )
         }
         if ages[1] > Self.listSecondsMax {
@@ -248,78 +264,7 @@ package struct Checkup {
                 "No current list of logouts is kept beside the backups. After a restore, you must "
                     + "log everybody out, or ended sessions work again",
                 remedy,
-                .systemctl("enable --now holdfast-logouts.service")
-            )
-        }
-    }
-
-    private mutating func checkKeys() {
-        let largest = facts.uncovered.sorted { ($1.count, $0.prefix) < ($0.count, $1.prefix) }
-        for keys in largest.prefix(20) {
-            let (start, prefix) = ("Database \(keys.database) has", keys.prefix.shellWord)
-            let risk = "a slow request or a restore can undo a logout"
-            guard !keys.prefix.isEmpty else {
-                add(
-                    .sessions,
-                    "\(start) \(keys.count) keys without a prefix, which no rule can cover: if "
-                        + "they are sessions, \(risk)",
-                    "Give them a prefix and a rule (docs/guides/session-keys.md), or accept that",
-                    .tool("doctor --waive sessions")
-                )
-                continue
-            }
-            var choice = prefix
-            let (problem, remedy): (String, String)
-            if let preset = keys.preset {
-                if preset.prefix == keys.prefix { choice = "--preset \(preset.names[0])" }
-                problem = "keys like the sessions of \(preset.names[0]), and no rule: \(risk)"
-                remedy = preset.note.map { "First \($0). " } ?? ""
-            } else {
-                problem =
-                    "\(keys.count) keys that begin with \(prefix), and no rule: if they are "
-                    + "sessions, \(risk)"
-                remedy = "If they are none, say so with --other-keys \(prefix). "
-            }
-            add(
-                .sessions,
-                "\(start) \(problem)",
-                remedy + "If only sessions have that prefix, add the rule",
-                .tool("session-keys add \(choice) --database \(keys.database)")
-            )
-        }
-    }
-
-    private mutating func checkRules() {
-        guard let stored = facts.stored else { return }
-        for rule in stored.settings.rules {
-            guard let warning = stored.warnings[rule.title] else { continue }
-            add(
-                .rules,
-                "The \(rule.title) \(warning). Logouts may not be final",
-                "Log in and out once, and see both counted; if not, see "
-                    + "docs/guides/session-keys.md",
-                .tool("session-keys list")
-            )
-        }
-        for rule in stored.settings.rules where rule.forgetsSoon {
-            add(
-                .rules,
-                "The \(rule.title) forgets a logout after \(rule.rememberSeconds) s, so a slow "
-                    + "request can undo it",
-                "Let it outlast your slowest request",
-                .tool(
-                    "session-keys add \(rule.prefix.shellWord) --database \(rule.database)"
-                        + (rule.exceptSuffix.isEmpty
-                            ? "" : " --except-suffix \(rule.exceptSuffix.shellWord)")
-                )
-            )
-        }
-        for title in stored.partial.sorted() {
-            add(
-                .settings,
-                "Only some groups have the \(title), so it misses some sessions",
-                "Repeat the command that was interrupted, or",
-                .tool("apply FILE")
+                .listOfLogouts
             )
         }
     }
@@ -335,12 +280,14 @@ package struct Checkup {
             // The checks above say the same, with the next step.
             guard !judged.contains(check) else { continue }
             let values = details.map { "\($0): \($1)" }.sorted().joined(separator: ", ")
-            add(
-                check,
+            let problem =
                 warnings.map(\.0).joined(separator: ", ") + ": \(message)"
-                    + (values.isEmpty ? "" : " (\(values))"),
-                restartAfter: "Mend that, and repeat this check. It may need a reload, or a restart"
-            )
+                + (values.isEmpty ? "" : " (\(values))")
+            if warnings[0].1.activation == .reload {
+                add(check, problem, "Mend that, and run there", .reload)
+            } else {
+                add(check, problem, restartAfter: "Mend that")
+            }
         }
         for setting in NodeSettings.risks {
             let nodes = names { [facts] in
@@ -368,7 +315,7 @@ package struct Checkup {
                 .settings,
                 "\(refused): the last reload failed, so the node may not start again",
                 "Correct what its log names, and run there",
-                Self.reload
+                .reload
             )
         }
         if let pending = names({ !$0.reload.pending.isEmpty }) {
@@ -423,7 +370,7 @@ package struct Checkup {
         }
     }
 
-    private mutating func add(
+    mutating func add(
         _ check: DoctorCheck,
         _ problem: String,
         _ remedy: String,
@@ -437,7 +384,7 @@ package struct Checkup {
     {
         guard fewestVoters >= 3 else {
             let cost = "With fewer than three nodes, a restart interrupts the service"
-            return add(check, problem, "\(remedy). \(cost)", .systemctl("restart holdfast"))
+            return add(check, problem, "\(remedy). \(cost)", .restart)
         }
         let order =
             verdict.spareNodes > 0

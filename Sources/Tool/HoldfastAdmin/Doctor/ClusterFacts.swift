@@ -2,9 +2,13 @@
 
 import ClusterConfig
 package import ClusterStatus
+import HoldfastLookup
 import HoldfastWire
+import NIOCore
+import NIOPosix
 import NodeBasics
 import Sealing
+import Transport
 
 package struct ClusterFacts {
     var now = CreationTime.now.unixSeconds
@@ -15,8 +19,20 @@ package struct ClusterFacts {
     var warnings: [String: [SetupWarning]] = [:]
     var stored: StoredSettings?
     var uncovered: [KeySample.Uncovered] = []
+    var platform = Platform.systemd
+    /// The addresses of the hosts that are names.
+    var addresses: [String: Set<String>] = [:]
+    /// The nodes that answer, but not at this port, by its key in the configuration.
+    var closedPorts: [String: [String]] = [:]
+    var refusedCommands: [String: Int] = [:]
     /// What could not be read, and why.
     var gaps: [String] = []
+
+    /// Returns the host of the first node that has an address in common with `node`.
+    func machine(of node: NodeConfiguration) -> String {
+        func all(_ host: String) -> Set<String> { addresses[host] ?? [host] }
+        return nodes.first { !all($0.host).isDisjoint(with: all(node.host)) }?.host ?? node.host
+    }
 }
 
 extension ClusterFacts {
@@ -36,6 +52,7 @@ extension ClusterFacts {
                 gaps.append("the settings of \(node.name) (\(error))")
             }
         }
+        await checkPaths(to: cluster.nodes)
         do {
             guard status.hasAllLeaders else { throw ProbeError("a group has no leader") }
             let stored = try await StoredSettings(of: cluster)
@@ -65,6 +82,26 @@ extension ClusterFacts {
         }
     }
 
+    /// Only nodes use the peer port, and their links show in the status.
+    private mutating func checkPaths(to serving: [NodeConfiguration]) async {
+        for (node, found) in await nodes.askEach({ await $0.addresses() }) where !found.isEmpty {
+            addresses[node.host] = found
+        }
+        let closed = await serving.askEach { [configurations] node in
+            var keys: [String] = []
+            for key in ["standalone-port", "http-port", "sentinel-port"] {
+                guard let port = configurations[node.name]?.port(key, of: node.name) else {
+                    continue
+                }
+                if await !node.accepts(at: port) { keys.append("\(key) \(port)") }
+            }
+            return keys
+        }
+        for (node, keys) in closed {
+            for key in keys { closedPorts[key, default: []].append(node.name) }
+        }
+    }
+
     mutating func add(_ report: ReplyFields, of node: String) {
         func texts(_ value: RESPValue?) -> [String: String] {
             let fields = ReplyFields(value ?? .null)
@@ -72,6 +109,11 @@ extension ClusterFacts {
             }
         }
         configurations[node] = NodeSettings(texts: texts(report["settings"]))
+        platform = report.text("platform").flatMap(Platform.init) ?? platform
+        refusedCommands.merge(
+            texts(report["refused-commands"]).compactMapValues { Int($0) },
+            uniquingKeysWith: &+
+        )
         guard case .array(let items)? = report["setup"] else {
             return gaps.append("the set-up of \(node) (its reply lacks that)")
         }
@@ -81,6 +123,7 @@ extension ClusterFacts {
             warnings[node, default: []].warning(
                 fields.text("message") ?? "?",
                 check: check,
+                mendedBy: fields.text("needs").flatMap(SetupWarning.Activation.init) ?? .restart,
                 details
             )
         }
@@ -90,5 +133,29 @@ extension ClusterFacts {
 extension KnownCluster {
     fileprivate func connect(to node: NodeConfiguration) -> RESPConnection {
         RESPConnection(to: node, using: encryption, timeout: .seconds(5))
+    }
+}
+
+extension NodeConfiguration {
+    fileprivate func addresses() async -> Set<String> {
+        let found = try? await NIOThreadPool.singleton.runIfActive {
+            try HostLookup.system.addresses(host, 0)
+        }
+        // All loopback addresses are one machine.
+        return Set(
+            (found ?? []).compactMap(\.host).map { HostName.isLoopback($0) ? "127.0.0.1" : $0 }
+        )
+    }
+
+    fileprivate func accepts(at port: Int) async -> Bool {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let channel = try? await Dialing.connect(
+            host: host,
+            port: port,
+            on: loop,
+            timeout: .seconds(2)
+        ).get()
+        channel?.close(promise: nil)
+        return channel != nil
     }
 }

@@ -9,23 +9,38 @@ package struct Finding: Sendable {
         /// A command of this tool, for the same cluster.
         case tool(String)
         case shell(String)
-        case systemctl(String)
+        case reload, start, restart
         /// Restarts a node only if its files are valid, and the others can spare it.
         case guardedRestart
-
-        package var needsSystemd: Bool {
-            if case .systemctl = self { true } else { self == .guardedRestart }
-        }
+        case backups, listOfLogouts
 
         /// `options` make the tool reach the same cluster.
-        package func command(options: String) -> String {
-            switch self {
-            case .tool(let words): "holdfast \(words)\(options)"
-            case .shell(let command): command
-            case .systemctl(let words): "systemctl \(words)"
-            case .guardedRestart:
-                "holdfastd --check && holdfast can-stop NODE\(options) && "
-                    + "systemctl restart holdfast"
+        package func command(on platform: Platform, options: String) -> String {
+            switch (self, platform) {
+            case (.tool(let words), _): "holdfast \(words)\(options)"
+            case (.shell(let command), _): command
+            case (.start, .kubernetes): "kubectl describe pod NODE"
+            case (_, .kubernetes): "helm upgrade RELEASE CHART --values YOUR-VALUES"
+            case (.reload, .systemd): "systemctl reload holdfast"
+            case (.reload, .container): "docker compose kill --signal HUP NODE"
+            case (.reload, .other): "kill -HUP PID"
+            case (.start, .systemd): "systemctl start holdfast"
+            case (.start, .container): "docker compose up --detach NODE"
+            case (.start, .other): "holdfastd --node NODE"
+            case (.restart, .systemd): "systemctl restart holdfast"
+            case (.restart, .container): "docker compose restart NODE"
+            case (.restart, .other): "kill PID    # then start it again"
+            case (.guardedRestart, _):
+                (platform == .systemd ? "holdfastd --check && " : "")
+                    + "holdfast can-stop NODE\(options) && "
+                    + Step.restart.command(on: platform, options: options)
+            case (.backups, .systemd), (.listOfLogouts, .systemd):
+                "holdfast invite backups | ssh root@HOST holdfast join -"
+            case (.backups, .container), (.listOfLogouts, .container):
+                "docker compose up --detach backup logouts"
+            case (.backups, .other): "holdfast backup DIRECTORY --keep 24\(options)    # every hour"
+            case (.listOfLogouts, .other):
+                "holdfast session events --handles --all --cursor CURSOR\(options) >> LIST"
             }
         }
     }

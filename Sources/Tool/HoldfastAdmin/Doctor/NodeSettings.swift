@@ -36,6 +36,8 @@ struct NodeSettings {
 
     func zone(of node: String) -> String? { self["nodes[\(node)].zone"] }
 
+    func port(_ key: String, of node: String) -> Int? { number("nodes[\(node)].\(key)") }
+
     private subscript(key: String) -> String? { texts[key] == "-" ? nil : texts[key] }
 
     /// Returns bytes or milliseconds.
@@ -53,7 +55,7 @@ struct NodeSettings {
             key: "gateway.introspection-cache",
             check: .gateway,
             risk: "a proxy may accept an ended session for over five minutes",
-            remedy: "Set 'gateway.introspection-cache' to 30s"
+            remedy: "Remove 'gateway.introspection-cache'"
         ) { $0.number("gateway.introspection-cache") ?? 0 > 300_000 },
         Risk(
             key: "timing.parking",

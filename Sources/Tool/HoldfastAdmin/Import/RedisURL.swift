@@ -19,6 +19,11 @@ package struct RedisURL: Equatable, Sendable {
         password = Array(new.utf8)
     }
 
+    /// Whether the URL has a password, which other users would see in the list of processes.
+    package func showsPassword(besideFile: Bool) -> Bool {
+        password != nil && !(isOneWord && besideFile)
+    }
+
     /// The address without the login, for messages.
     package var address: String {
         host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)"

@@ -12,6 +12,16 @@ package struct PolicySetting: Setting {
     var preset: Policy?
     /// See `TimeSpan.isAmbiguous`.
     var ambiguousKeys: Set<String> = []
+    /// Whether the options have `ttl`, if only as `off`.
+    var namesLifetime = false
+
+    /// The absolute timeout of a login if neither it nor its policy names one.
+    private static let usualLifetime = Duration.seconds(43_200)
+
+    /// Whether the absolute timeout ends a session before it can have been idle for so long.
+    private var isIdleTimeoutVoid: Bool {
+        policy.idle ?? .zero > policy.lifetime ?? Self.usualLifetime
+    }
 
     package var title: String { "policy '\(policy.name)'" }
 
@@ -25,7 +35,9 @@ package struct PolicySetting: Setting {
         if case .reject(let count)? = policy.cap { reject = .number(count) }
         let address = policy.address == .prefix(ipv4: 32, ipv6: 128) ? .exact : policy.address
         return [
-            "idle": seconds(policy.idle), "ttl": seconds(policy.lifetime),
+            "idle": seconds(policy.idle),
+            "ttl": policy.lifetime == nil && isIdleTimeoutVoid
+                ? .text("off") : seconds(policy.lifetime),
             "touch": policy.touchEvery == .zero ? .null : seconds(policy.touchEvery),
             "max-evict": evict, "max-reject": reject,
             "count-own": policy.countsOwnSessions && policy.cap != nil ? .flag(true) : .null,
@@ -42,6 +54,15 @@ package struct PolicySetting: Setting {
 
     package func review(replacing old: Self?, in _: Settings) throws(AdminFailure) -> [String] {
         let old = inForce(old)
+        if isIdleTimeoutVoid, !namesLifetime, policy.idle != old?.policy.idle {
+            throw .refused(
+                "\(title): sessions would end \((policy.lifetime ?? Self.usualLifetime).words) "
+                    + "after "
+                    + "their login, before 'idle' can apply. Also name 'ttl', such as 365d; or "
+                    + "'off' if "
+                    + "each login names its own"
+            )
+        }
         // What a login gets if neither it nor its policy names a time.
         let usual: [String: Int64] = ["idle": 1_800, "ttl": 43_200, "refresh": 900]
         var warnings = try reviewMinutes(of: ambiguousKeys) { key in

@@ -28,6 +28,15 @@ package struct RuleSetting: Setting {
         self.preset = preset ?? SessionKeyPreset.recognize(ArraySlice(self.prefix.utf8))?.preset
     }
 
+    /// Returns the rule with those settings of `stored` that the options do not name.
+    package func keeping(_ stored: Self?, remember: Bool, exceptSuffix: Bool) -> Self {
+        guard let stored else { return self }
+        var rule = self
+        if remember { rule.rememberSeconds = stored.rememberSeconds }
+        if exceptSuffix, !stored.exceptSuffix.isEmpty { rule.exceptSuffix = stored.exceptSuffix }
+        return rule
+    }
+
     package init(_ listed: ReplyFields) {
         prefix = String(decoding: listed.bytes("prefix"), as: UTF8.self)
         database = Int(clamping: listed.number("database") ?? 0)

@@ -67,7 +67,7 @@ package struct SettingsFile: Sendable {
                 arguments.append("--\(key)=\(isTime ? text : text.lowercased())")
             }
             do {
-                setting = try PolicyOptions.parse(arguments).setting(named: name)
+                setting = try PolicyOptions.parse(arguments).setting(changing: Policy(name: name))
             } catch {
                 throw values.error(
                     key,

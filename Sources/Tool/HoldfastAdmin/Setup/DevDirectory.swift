@@ -15,6 +15,7 @@ package final class DevDirectory {
         var port: Int?
         /// Further lines of the configuration.
         package var settings: [String] = []
+        package var isInsecure = false
 
         package init(nodeCount: Int?, host: String?, port: Int?) {
             (self.nodeCount, self.host, self.port) = (nodeCount, host, port)
@@ -73,6 +74,14 @@ package final class DevDirectory {
         } catch {
             throw SetupError(.usage("--host \(error.problem)"))
         }
+        guard HostName.isLoopback(host) || options.isInsecure else {
+            throw SetupError(
+                .usage(
+                    "at --host \(host), everyone who reaches the ports could read and end all "
+                        + "sessions: accept that with --insecure, or use 'holdfast init'"
+                )
+            )
+        }
         let count = options.nodeCount ?? 3
         let ports = { (first: Int) in
             (0..<5).flatMap { kind in
@@ -89,14 +98,20 @@ package final class DevDirectory {
             "# For nodes that share a developer's machine, and stop together.", "reactors: 1",
             "timing: {handover: 300ms}", "disk: {low: 32MiB, ballast: 0}",
         ]
-        // With `transport`, a cluster without users would refuse clients on other machines.
+        // Beyond loopback, `transport` would demand TLS of the clients.
         if HostName.isLoopback(host) { lines.append("transport: {peers: tls}") }
         lines.removeAll { line in
             options.settings.contains { $0.hasPrefix(line.prefix { $0 != " " }) }
         }
         let settings = (lines + options.settings).joined(separator: "\n")
         let hosts = Array(repeating: host, count: count)
-        return NewCluster(settings: settings, hosts: hosts, port: port, data: nil)
+        return NewCluster(
+            settings: settings,
+            hosts: hosts,
+            port: port,
+            data: nil,
+            hasSentinel: true
+        )
     }
 
     private static func read(
@@ -148,7 +163,7 @@ package final class DevDirectory {
     }
 
     /// Whether a program listens on the port, at any IPv4 address. A node reports other conflicts.
-    private static func isInUse(_ port: Int) -> Bool {
+    package static func isInUse(_ port: Int) -> Bool {
         let handle = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         defer { close(handle) }
         var one: CInt = 1

@@ -18,14 +18,17 @@ package final class DevNodes {
     private static let logTailBytes = 4_096
 
     private let directory: DevDirectory
+    private let isInsecure: Bool
     private var lifeline: [CInt] = [-1, -1]
     /// The process ids of the running nodes, by name.
     package private(set) var pids: [String: CInt] = [:]
 
-    package init(_ directory: DevDirectory) { self.directory = directory }
+    package init(_ directory: DevDirectory, isInsecure: Bool = false) {
+        (self.directory, self.isInsecure) = (directory, isInsecure)
+    }
 
     /// The `holdfastd` next to this program, which is of the same release; else the one in PATH.
-    private static var program: String {
+    package static var program: String {
         let own = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         guard let own else { return "holdfastd" }
         let sibling = splitPath(own).directory + "holdfastd"
@@ -41,10 +44,12 @@ package final class DevNodes {
         }
         defer { close(log) }
         for end in lifeline { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        let arguments = [
-            Self.program, "--config", directory.configurationPath, "--node", node.name, "--data",
-            directory.data(of: node), "--stop-with-input",
-        ]
+        let arguments =
+            [
+                Self.program, "--config", directory.configurationPath, "--node", node.name,
+                "--data",
+                directory.data(of: node), "--stop-with-input",
+            ] + (isInsecure ? ["--insecure"] : [])
         do {
             pids[node.name] = try Spawn.inBackground(
                 arguments,

@@ -3,7 +3,6 @@
 // It must never overwrite a file: lost keys make all data unreadable, and a new cluster id makes
 // the nodes refuse their data.
 
-import Bytes
 package import ClusterConfig
 import FoundationEssentials
 import Glibc
@@ -16,15 +15,13 @@ import Sealing
 package struct SetupError: Error {
     package let reason: FatalReason
 
-    init(_ reason: FatalReason) { self.reason = reason }
+    package init(_ reason: FatalReason) { self.reason = reason }
 }
 
 package struct NewCluster {
     /// A node's standalone, peer, HTTP and Sentinel port follow its cluster port at this distance.
     package static let portDistance = 100
     package static let defaultPort = 7101
-    package static let defaultData = "/var/lib/holdfast"
-    package static let defaultMemory = "512MiB"
     static let keysName = "keys"
 
     /// The text of the configuration file.
@@ -35,11 +32,12 @@ package struct NewCluster {
         hosts: [String],
         names: [String] = [],
         listen: String? = nil,
-        data: String = defaultData,
+        data: String = NodeConfiguration.packageData,
         replicas: Int? = nil,
         zones: [String] = [],
         groups: Int? = nil,
-        memory: String = defaultMemory
+        memory: String? = nil,
+        hasSentinel: Bool = false
     ) throws(SetupError) {
         guard (1...(replicas == nil ? 7 : 32)).contains(hosts.count) else {
             throw SetupError(
@@ -65,17 +63,19 @@ package struct NewCluster {
                 .usage("other machines cannot reach a loopback address: name this machine instead")
             )
         }
-        let isPlain = (try? ByteSize(memory, in: 0 ... .max)) != nil
         var settings = """
             # Connections are encrypted, with certificates that the nodes derive from the keys.
             transport:
               peers: tls
               clients: tls
-
-            # At this size a node refuses logins. Each machine needs twice as much memory.
-            limits:
-              max-memory: \(isPlain ? memory : Self.scalar(memory))
             """
+        if let memory {
+            let isPlain = (try? ByteSize(memory, in: 0 ... .max)) != nil
+            settings +=
+                "\n\n# At this size a node refuses logins. Each machine needs twice as much "
+                + "memory.\n"
+            settings += "limits:\n  max-memory: \(isPlain ? memory : memory.yamlScalar)"
+        }
         if groups != nil || replicas != nil {
             settings += "\n\n# Shard groups. Only a restore changes their number.\n"
             settings += "groups: \(groups ?? (hosts.count <= 6 ? 12 : 4 * hosts.count))"
@@ -91,7 +91,8 @@ package struct NewCluster {
             names: names,
             zones: zones,
             listen: listen,
-            data: data
+            data: data,
+            hasSentinel: hasSentinel
         )
     }
 
@@ -103,7 +104,8 @@ package struct NewCluster {
         zones: [String] = [],
         listen: String? = nil,
         port: Int = defaultPort,
-        data: String?
+        data: String?,
+        hasSentinel: Bool
     ) {
         let id = ClusterID(high: .random(in: 0 ... .max), low: .random(in: 0 ... .max))
         var yaml = """
@@ -111,9 +113,6 @@ package struct NewCluster {
 
             # Never change the id: the nodes would refuse their data.
             cluster-id: \(id.text)
-
-            # Database 0 behaves like one Redis: transactions and scripts work on any keys.
-            database-0: together
 
             # Data on disk is encrypted with the keys in the file next to this one.
             at-rest:
@@ -128,27 +127,30 @@ package struct NewCluster {
             let name = names.isEmpty ? "n\(index + 1)" : names[index]
             let first = port + hosts[..<index].count { $0 == host }
             let isShared = hosts.count { $0 == host } > 1
-            // Debian resolves a machine's own name to 127.0.1.1, which no other machine reaches.
-            let isName = !HostName.isAddress(host) && !HostName.isLoopback(host)
-            let listen = listen ?? (isName ? "0.0.0.0" : nil)
-            let fields: [(String, String?)] = [
-                ("id", "\(index + 1)"), ("host", host), ("listen", listen),
-                ("zone", zones.isEmpty ? nil : zones[index]),
-                ("cluster-port", "\(first)"), ("standalone-port", "\(first + Self.portDistance)"),
-                ("peer-port", "\(first + 2 * Self.portDistance)"),
-                ("http-port", "\(first + 3 * Self.portDistance)"),
-                ("sentinel-port", "\(first + 4 * Self.portDistance)"),
-                ("data", data.map { isShared ? "\($0)/\(name)" : $0 }),
-            ]
-            yaml += "  - name: \(Self.scalar(name))\n"
-            for case (let key, let value?) in fields {
-                yaml += "    \(key): \(Self.scalar(value))\n"
-            }
+            var node = NodeConfiguration(
+                name: name,
+                id: NodeID(UInt64(index + 1)),
+                host: host,
+                listen: listen ?? Self.listenAddress(for: host),
+                clusterPort: first,
+                standalonePort: first + Self.portDistance,
+                peerPort: first + 2 * Self.portDistance,
+                httpPort: first + 3 * Self.portDistance,
+                dataDirectory: data.map { isShared ? "\($0)/\(name)" : $0 }
+            )
+            node.sentinelPort = hasSentinel ? first + 4 * Self.portDistance : nil
+            node.zone = zones.isEmpty ? nil : zones[index]
+            yaml += node.yamlLines.map { $0 + "\n" }.joined()
         }
         self.yaml = yaml
     }
 
-    private static func parseHost(_ text: String) throws(SetupError) -> String {
+    /// Debian resolves a machine's own name to 127.0.1.1, which no other machine reaches.
+    static func listenAddress(for host: String) -> String? {
+        HostName.isAddress(host) || HostName.isLoopback(host) ? nil : "0.0.0.0"
+    }
+
+    static func parseHost(_ text: String) throws(SetupError) -> String {
         do {
             let host = try HostName.parseForCertificate(text)
             if !host.hasPrefix("*") { return host }
@@ -163,14 +165,6 @@ package struct NewCluster {
                     + "other nodes connect to, in ASCII, such as db1.example.com or 10.0.0.5"
             )
         )
-    }
-
-    /// Returns the text as YAML, in quotes unless it is safe without.
-    private static func scalar(_ text: String) -> String {
-        let safe = "abcdefghijklmnopqrstuvwxyz0123456789./_-".utf8
-        let isSafe =
-            text.utf8.allSatisfy { safe.contains($0) } && !["", "-", "null"].contains(text)
-        return isSafe ? text : JSON.quote(text)
     }
 
     /// Writes the configuration as `name` and the keys into `directory`, which is created if it is
@@ -234,7 +228,7 @@ package struct NewCluster {
         throw Self.cannotCreate(path, String(cString: strerror(code)))
     }
 
-    private static func cannotCreate(_ path: String, _ reason: String) -> SetupError {
+    static func cannotCreate(_ path: String, _ reason: String) -> SetupError {
         SetupError(
             .disk(
                 "\(path) cannot be created: \(reason). Run this as a user who may write there "

@@ -10,6 +10,7 @@ import HoldfastProxy
 import NodeBasics
 import Sealing
 import Synchronization
+import TextFiles
 import Transport
 import UnixSignals
 
@@ -54,11 +55,13 @@ struct Dev: AsyncParsableCommand {
 
     @Option(
         help: """
-            The address to listen on (default: 127.0.0.1). In a container, 0.0.0.0 lets in \
-            everyone who reaches the ports, without encryption.
+            The address to listen on (default: 127.0.0.1). Beyond loopback, it needs --insecure.
             """
     )
     var host: String?
+
+    @Flag(help: "Serve everyone who reaches the ports, without TLS, as in a container.")
+    var insecure = false
 
     @Option(
         help: "A file for 'holdfast apply', applied when the cluster is ready.",
@@ -111,7 +114,7 @@ struct Dev: AsyncParsableCommand {
         let code: CInt
         do {
             var options = DevDirectory.Options(nodeCount: nodes, host: host, port: port)
-            options.settings = settings
+            (options.settings, options.isInsecure) = (settings, insecure)
             let directory = try DevDirectory(data.map(absolutePath), options)
             var run = DevRun(self, directory, received)
             run.file = file
@@ -148,7 +151,7 @@ private struct DevRun {
         self.options = options
         self.directory = directory
         self.signals = signals
-        nodes = DevNodes(directory)
+        nodes = DevNodes(directory, isInsecure: options.insecure)
     }
 
     /// Returns the exit code, after the nodes have ended and temporary files are gone.
@@ -182,7 +185,7 @@ private struct DevRun {
             reportError(error.description)
             return 69
         }
-        if !HostName.isLoopback(directory.configuration.nodes[0].host) {
+        if options.insecure {
             reportError("warning: everyone who reaches the ports can read and end all sessions")
         }
         guard options.command.isEmpty else { return try await runCommand(addresses) }

@@ -49,7 +49,9 @@ struct Doctor: AsyncParsableCommand {
                     "check": .text(finding.check.rawValue),
                     "waived": .flag(waive.contains(finding.check)),
                     "problem": .text(finding.problem), "remedy": .text(finding.remedy),
-                    "command": .text(finding.step.command(options: connection)),
+                    "command": .text(
+                        finding.step.command(on: checkup.platform, options: connection)
+                    ),
                 ]
             }
             printOutput(json: [
@@ -60,16 +62,10 @@ struct Doctor: AsyncParsableCommand {
                 open.flatMap {
                     [
                         "[\($0.check.rawValue)] \($0.problem).", "  \($0.remedy):",
-                        "    \($0.step.command(options: connection))", "",
+                        "    \($0.step.command(on: checkup.platform, options: connection))", "",
                     ]
                 }
             )
-            if open.contains(where: \.step.needsSystemd) {
-                printOutput(
-                    "'systemctl' is for nodes that systemd runs. On Kubernetes, change the chart's "
-                        + "values instead; for a local cluster, see 'scripts/cluster --help'."
-                )
-            }
             printOutput(notes.map { "Note: \($0)." })
             let waived = waive.filter(findings.map(\.check).contains).map(\.rawValue)
             if !waived.isEmpty { printOutput("Waived: \(waived.joined(separator: ", ")).") }

@@ -7,12 +7,14 @@ import Glibc
 import HoldfastAdmin
 import NodeBasics
 import Sealing
+import TextFiles
+import Transport
 
 struct Init: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Writes the configuration and the keys of a new cluster.",
         discussion: """
-            Run it once, on one machine, and copy both files to the others:
+            Run it once, on one machine. 'holdfast invite' then sets up the others:
 
               sudo holdfast init db1.example.com db2.example.com db3.example.com
 
@@ -36,7 +38,7 @@ struct Init: ParsableCommand {
     var directory: String?
 
     @Option(help: "The data directory on each machine.", completion: .directory)
-    var data = NewCluster.defaultData
+    var data = NodeConfiguration.packageData
 
     @Option(help: "The nodes' names, separated by commas (default: n1,n2,...). Can be repeated.")
     var names: [String] = []
@@ -62,8 +64,11 @@ struct Init: ParsableCommand {
     )
     var groups: Int?
 
-    @Option(help: "How much data each node stores at most: half the memory of its machine.")
-    var maxMemory = NewCluster.defaultMemory
+    @Option(help: "How much data each node stores at most (default: half of its memory).")
+    var maxMemory: String?
+
+    @Flag(help: "Open a port for Redis Sentinel clients, too.")
+    var sentinel = false
 
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
@@ -89,7 +94,8 @@ struct Init: ParsableCommand {
                 replicas: replicas,
                 zones: zones.flatMap(Self.items),
                 groups: groups,
-                memory: maxMemory
+                memory: maxMemory,
+                hasSentinel: sentinel
             ).write(to: directory)
         } catch {
             fail(error.reason)
@@ -122,10 +128,10 @@ private struct NextSteps {
 
     private var config: String { "\(directory)/\(ClusterConfiguration.fileName)" }
     private var keys: String { "\(directory)/keys" }
-    private var hostCount: Int { Set(cluster.nodes.map(\.host)).count }
     /// Whether the package's service can run the nodes: it runs one on each machine.
     private var isForService: Bool {
-        directory == ClusterConfiguration.packageDirectory && hostCount == cluster.nodes.count
+        directory == ClusterConfiguration.packageDirectory
+            && Set(cluster.nodes.map(\.host)).count == cluster.nodes.count
     }
 
     var json: JSON {
@@ -148,39 +154,23 @@ private struct NextSteps {
     }
 
     var lines: [String] {
-        let tool = isForService ? "sudo holdfast" : "holdfast"
         let option = isForService ? "" : " --config \(config.shellWord)"
-        let first = cluster.nodes[0]
-        var steps = [["Keep a copy of the keys apart from the data: nothing else can decrypt it."]]
-        steps.append([
-            "Check limits.max-memory (\(cluster.limits.memoryBytesMax >> 20) MiB): it should be "
-                + "half the memory of each machine."
-        ])
-        if hostCount > 1 { steps.append(copyStep) }
-        if isForService, let data = first.dataDirectory, data != NewCluster.defaultData {
-            steps.append([
-                "On each machine, create the data directory, and let the service write to it:",
-                "sudo install -d -o holdfast -g holdfast -m 700 \(data.shellWord)",
-                "sudo systemctl edit holdfast    # under [Service]: ReadWritePaths="
-                    + data.shellWord,
-            ])
-        }
-        steps += [
+        let steps = [
+            ["Keep a copy of the keys apart from the data: nothing else can decrypt it."],
             startStep,
             [
-                "When all nodes run, add users. Each password is printed once:",
-                "\(tool) status\(option)", "\(tool) users add ops --role operator\(option)",
-                "\(tool) users add web --role app\(option)",
-                "\(tool) certs ca\(option) > ca.pem",
+                "When all nodes run, add a user for your application. Its password is printed "
+                    + "once:",
+                "holdfast users add web --role app\(option)",
             ],
             [
-                "Connect from any machine that has ca.pem:",
-                "redis-cli --tls --cacert ca.pem -h \(first.host) -p \(first.standalonePort) "
-                    + "--user web --askpass SESSION CREATE alice",
+                "Set up the proxy beside a Redis application, and a machine for backups:",
+                "holdfast invite proxy\(option) | ssh root@HOST holdfast join -",
+                "holdfast invite backups\(option) | ssh root@HOST holdfast join -",
             ],
             [
                 "See what production still needs, and again once your application runs:",
-                "\(tool) doctor\(option)",
+                "holdfast doctor\(option)",
             ],
         ]
         var lines = ["Wrote \(config) and \(keys)."]
@@ -190,37 +180,20 @@ private struct NextSteps {
         return lines
     }
 
-    private var copyStep: [String] {
-        let target = ClusterConfiguration.packageDirectory
-        guard isForService else { return ["Copy both files to each machine, with their modes."] }
-        return [
-            "Copy both files to the other machines, and install them there:",
-            "sudo install -g holdfast -m 640 \(ClusterConfiguration.fileName) keys \(target)",
-        ]
-    }
-
     private var startStep: [String] {
-        guard !isForService else {
-            return ["Start the node on each machine:", "sudo systemctl enable --now holdfast"]
+        guard isForService else {
+            return [
+                "Start each node on its machine, with both files, as a user who may write to its "
+                    + "data directory:"
+            ]
+                + cluster.nodes.map {
+                    "holdfastd --config \(config.shellWord) --node \($0.name.shellWord)"
+                }
         }
-        return ["Start each node on its machine, as a user who may write to its data directory:"]
+        let own = try? NodeChoice(option: nil, in: cluster).require().node
+        return ["Start the nodes, as root:"]
             + cluster.nodes.map {
-                "holdfastd --config \(config.shellWord) --node \($0.name.shellWord)"
+                "holdfast invite node | \($0 == own ? "" : "ssh root@\($0.host) ")holdfast join -"
             }
     }
-}
-
-/// Returns the path from the root, without `.` and repeated slashes. The file need not exist.
-func absolutePath(_ path: String) -> String {
-    var bytes = Array(path.utf8)
-    let slash = UInt8(ascii: "/")
-    if bytes.first != slash {
-        guard let working = getcwd(nil, 0) else {
-            fail(.usage("the working directory is gone: name \(path) by its absolute path"))
-        }
-        defer { free(working) }
-        bytes = Array(String(cString: working).utf8) + [slash] + bytes
-    }
-    let names = bytes.split(separator: slash).filter { $0 != [UInt8(ascii: ".")] }
-    return "/" + String(decoding: Array(names.joined(separator: [slash])), as: UTF8.self)
 }

@@ -104,6 +104,7 @@ extension ConnectionOptions {
             ("password-file", login.passwordFile),
         ]
         .compactMap { name, value in value.map { " --\(name) \($0.shellWord)" } }.joined()
+            + (insecure ? " --insecure" : "")
     }
 }
 

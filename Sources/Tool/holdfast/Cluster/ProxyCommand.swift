@@ -48,8 +48,6 @@ struct ProxyCommand: AsyncParsableCommand {
     @Flag(help: "Print one JSON object instead of text, when the proxy listens.")
     var json = false
 
-    /// How long the start waits for a node, which may be starting too.
-    private static let startTimeout = Duration.seconds(10)
     private static let reloadInterval = Duration.seconds(2)
 
     func validate() throws {
@@ -63,7 +61,7 @@ struct ProxyCommand: AsyncParsableCommand {
     func run() async throws {
         signal(SIGPIPE, SIG_IGN)
         signal(SIGHUP, SIG_IGN)
-        let configuration = cluster.nodes.isEmpty ? cluster.load() : nil
+        let configuration = cluster.nodes.isEmpty ? loadConfiguration() : nil
         let files = ProxyFiles(cluster, configuration)
         let access: ProxyAccess
         do { access = try files.read() } catch { fail(.configuration(error.description)) }
@@ -89,33 +87,42 @@ struct ProxyCommand: AsyncParsableCommand {
         }
     }
 
+    /// The package's user for the proxy cannot read a node's files.
+    private func loadConfiguration() -> ClusterConfiguration {
+        guard
+            cluster.file.path.map({ Glibc.access($0, R_OK) == 0 }) == true
+                || cluster.file.config != nil
+        else {
+            fail(
+                .usage(
+                    "the proxy can read no configuration: pass --node and --ca, or set this "
+                        + "machine "
+                        + "up with 'holdfast invite proxy' and 'holdfast join'"
+                )
+            )
+        }
+        return cluster.load()
+    }
+
     private func findNodes(_ configuration: ClusterConfiguration?, _ access: ProxyAccess) async -> (
         [NodeConfiguration], String?
     ) {
-        let (end, notice) = (ContinuousClock.now + Self.startTimeout, startWaitingNotice())
+        let notice = startWaitingNotice()
         defer { notice.cancel() }
-        while true {
-            do throws(ProbeError) {
-                var found = (configuration?.nodes ?? [], configuration?.cluster.text)
-                if configuration == nil {
-                    found = try await ProxyStart.discover(
-                        cluster.nodes.map { ($0.host, $0.port) },
-                        access
-                    )
-                }
-                try await ProxyStart.check(found.0, of: found.1, access)
-                return found
-            } catch {
-                switch error.cause {
-                case .login, .role: fail(.configuration("\(error) Check --user and the password"))
-                case .distrust:
-                    fail(.configuration("\(error). --ca needs the output of 'holdfast certs ca'"))
-                case .otherCluster: fail(.configuration("\(error)"))
-                case nil: if .now > end { fail(.unavailable("no node answers: \(error)")) }
-                }
+        do {
+            return try await ProxyStart.find(
+                seeds: cluster.nodes.map { ($0.host, $0.port) },
+                configuration: configuration,
+                access
+            )
+        } catch {
+            switch error.cause {
+            case .login, .role: fail(.configuration("\(error) Check --user and the password"))
+            case .distrust:
+                fail(.configuration("\(error). --ca needs the output of 'holdfast certs ca'"))
+            case .otherCluster: fail(.configuration("\(error)"))
+            case nil: fail(.unavailable("no node answers: \(error)"))
             }
-            // A closed port fails at once. The task is never cancelled.
-            try? await Task.sleep(for: .milliseconds(250))
         }
     }
 
@@ -145,11 +152,14 @@ private struct ProxyFiles: Sendable {
     private let authority: String?
     private let passwordFile: String?
     private let login: (name: String, password: String)?
+    /// The passwords of its clients pass through a proxy too.
+    private let guardsPasswords: Bool
 
     private static let bytesMax = 1024 * 1024
 
     init(_ options: ClusterOptions, _ configuration: ClusterConfiguration?) {
         (self.configuration, authority) = (configuration, options.ca)
+        guardsPasswords = !options.connection.insecure
         (passwordFile, login) = (options.login.passwordFile, options.login.credentials)
     }
 
@@ -166,8 +176,14 @@ private struct ProxyFiles: Sendable {
             guard !password.isEmpty else { throw ProbeError("\(passwordFile) has no password") }
             login?.password = password
         }
-        var encryption = Encryption(trusting: authority, as: login)
-        if let configuration, authority == nil { encryption = Encryption(configuration, as: login) }
+        var encryption = Encryption(
+            trusting: authority,
+            as: login,
+            guardsPasswords: guardsPasswords
+        )
+        if let configuration, authority == nil {
+            encryption = Encryption(configuration, as: login, guardsPasswords: guardsPasswords)
+        }
         if let problem = encryption.problem, authority != nil { throw ProbeError("\(problem)") }
         return ProxyAccess(encryption, login: login)
     }

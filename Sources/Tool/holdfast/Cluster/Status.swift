@@ -7,7 +7,7 @@ import HoldfastAdmin
 
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows nodes, shard groups, leaders, and how far each node is behind.",
+        abstract: "Says whether the cluster is healthy, and shows its nodes.",
         discussion: "Exit code 0 if every group has a leader and no node is too old, else 1."
     )
 
@@ -16,13 +16,18 @@ struct Status: AsyncParsableCommand {
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
+    @Flag(help: "Show the shard groups even if each has a leader.")
+    var groups = false
+
     func run() async throws {
         let known = await cluster.discover()
         let status = await poll(
             { await ClusterStatus.fetchAllMembers(known) },
             until: \.hasAllLeaders
         )
-        printOutput(json ? [status.json.encoded] : status.lines)
+        printOutput(
+            json ? [status.json.encoded] : status.lines(withGroups: groups || !status.hasAllLeaders)
+        )
         for (zone, groups) in status.groupsThatDependOnAZone(known.nodes).sorted(by: {
             $0.key < $1.key
         }) {
@@ -38,7 +43,7 @@ struct Status: AsyncParsableCommand {
 }
 
 extension ClusterStatus {
-    fileprivate var lines: [String] {
+    fileprivate func lines(withGroups: Bool) -> [String] {
         let rows = nodes.map { node in
             let isNamesake = nodes.count { $0.name == node.name } > 1
             return [
@@ -47,7 +52,8 @@ extension ClusterStatus {
                 node.condition + (isNamesake ? " (id \(node.id))" : ""),
             ]
         }
-        var lines = columns([["node", "address", "leads", "behind", "state"]] + rows)
+        let verdict = nodes.contains { $0.problem == nil } ? [ClusterVerdict(self).text, ""] : []
+        var lines = verdict + columns([["node", "address", "leads", "behind", "state"]] + rows)
         for node in restoredDifferently {
             lines.append(
                 "\(node.name) and most other nodes were restored from different backups, "
@@ -57,6 +63,7 @@ extension ClusterStatus {
         }
         lines += outdatedNodes + unfinishedChanges + notes
         lines += [accessAdvice ?? silence].compactMap(\.self)
+        guard withGroups else { return lines }
         let absent = silence != nil || accessAdvice != nil ? "?" : "none"
         let groups = (0..<groupCount).map { group in
             let led = leader(of: group).map {

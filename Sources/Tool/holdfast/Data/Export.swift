@@ -22,7 +22,7 @@ struct ExportCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    @Argument(help: "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for TLS.")
+    @Argument(help: "redis://[USER@]HOST[:PORT][/DATABASE], or rediss:// for TLS.")
     var target: String
 
     /// The parser's own error would quote a second URL with its password.
@@ -45,7 +45,7 @@ struct ExportCommand: AsyncParsableCommand {
     var application: String?
 
     @Option(
-        help: "A file with the target's password, which the list of processes then does not show.",
+        help: "A file with the target's password.",
         completion: .file()
     )
     var targetPasswordFile: String?
@@ -73,12 +73,15 @@ struct ExportCommand: AsyncParsableCommand {
     private func checkedURL() throws -> RedisURL {
         guard let url = RedisURL(target) else {
             throw ValidationError(
-                "the target must be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or the same "
-                    + "with rediss://. In a password, write / as %2F, ? as %3F and # as %23"
+                "the target must be redis://[USER@]HOST[:PORT][/DATABASE], or the same "
+                    + "with rediss://"
             )
         }
         guard surplus.isEmpty else {
             throw ValidationError("name only one target, and put the pattern of --match in quotes")
+        }
+        guard url.showsPassword(besideFile: targetPasswordFile != nil) != true else {
+            throw ValidationError(passwordInURL(option: "--target-password-file"))
         }
         guard 0...15 ~= database ?? url.database else {
             throw ValidationError(

@@ -30,7 +30,7 @@ struct ImportCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    @Argument(help: "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for TLS.")
+    @Argument(help: "redis://[USER@]HOST[:PORT][/DATABASE], or rediss:// for TLS.")
     var source: String?
 
     @Option(name: .customLong("app"), help: "For operators: the application that has the database.")
@@ -41,7 +41,7 @@ struct ImportCommand: AsyncParsableCommand {
     var surplus: [String] = []
 
     @Option(
-        help: "A file with the source's password, which the list of processes then does not show.",
+        help: "A file with the source's password.",
         completion: .file()
     )
     var sourcePasswordFile: String?
@@ -99,9 +99,12 @@ struct ImportCommand: AsyncParsableCommand {
     func validate() throws {
         guard url != nil || source == nil && finish else {
             throw ValidationError(
-                "the source must be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or the same "
-                    + "with rediss://. In a password, write / as %2F, ? as %3F and # as %23"
+                "the source must be redis://[USER@]HOST[:PORT][/DATABASE], or the same "
+                    + "with rediss://"
             )
+        }
+        guard url?.showsPassword(besideFile: sourcePasswordFile != nil) != true else {
+            throw ValidationError(passwordInURL(option: "--source-password-file"))
         }
         guard [compare, finish, again].count(where: \.self) <= 1 else {
             throw ValidationError("--compare, --finish and --again cannot be combined")
@@ -188,7 +191,7 @@ struct ImportCommand: AsyncParsableCommand {
                 (.skipped, "cannot be copied"),
             ]
             : [
-                (.copied, "copied"), (.deleted, "deleted, as at the source"),
+                (.copied, "copied, or up to date already"), (.deleted, "deleted, as at the source"),
                 (
                     .kept,
                     "left as they "
@@ -243,4 +246,10 @@ func exitAtSignal(saying text: String) async -> Task<Void, Never> {
             _exit(128 + signal.rawValue)
         }
     }
+}
+
+func passwordInURL(option: String) -> String {
+    "every user of this machine can read a password in the URL, in the list of processes. Leave "
+        + "only "
+        + "the user's name there, and pass \(option) FILE"
 }

@@ -97,7 +97,12 @@ struct RestoreCommand: ParsableCommand {
             )
         }
         var bar = ProgressBar()
-        let directory = data ?? nodeConfiguration.defaultDirectory
+        let directory: String
+        do {
+            directory = try nodeConfiguration.directory(overriddenBy: data.map(absolutePath))
+        } catch {
+            fail(.configuration(error.problem))
+        }
         let ending = ending()
         let restore = Restore(
             file: file,

@@ -71,6 +71,13 @@ struct Verify: AsyncParsableCommand {
 
     func run() async throws {
         let source = source
+        if case .file(let path)? = source, access(path, F_OK) != 0, errno == ENOENT {
+            fail(
+                .configuration(
+                    "there is no keys file \(path): run this on a node, or name a copy with --keys"
+                )
+            )
+        }
         guard !isBackup else { return try await verifyBackup(keys: source) }
         var bar = ProgressBar()
         let check: DataCheck

@@ -14,7 +14,9 @@ struct CommandFailure: Error {
     /// The cluster has refused, or a check has failed.
     init(_ message: String) { self.message = message }
 
-    init(_ reason: FatalReason) { (message, code) = (reason.message, reason.exitCode) }
+    init(_ reason: FatalReason, after start: String = "") {
+        (message, code) = (start + reason.message, reason.exitCode)
+    }
 
     init(from failure: AdminFailure) {
         if case .refused(let text) = failure {

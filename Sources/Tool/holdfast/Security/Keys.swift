@@ -6,8 +6,10 @@
 import ArgumentParser
 import Bytes
 import HoldfastAdmin
+import LogStore
 import NodeBasics
 import Sealing
+import TextFiles
 
 struct Keys: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -203,7 +205,15 @@ struct KeysFile: ParsableArguments {
         }
     }
 
-    fileprivate func write(_ ring: KeyRing) { orExit { try KeyFile.write(ring, to: file) } }
+    fileprivate func write(_ ring: KeyRing) {
+        orExit {
+            guard FileStatus(file) == nil,
+                let group = FileStatus(splitPath(absolutePath(file)).directory)?.inheritedGroup
+            else { return try KeyFile.write(ring, to: file) }
+            // The directory belongs to a service, which must read the keys.
+            try KeyFile.create(ring, at: file, for: group)
+        }
+    }
 
     /// Writes the changed keys, or reports why the change is refused.
     @discardableResult

@@ -130,13 +130,21 @@ struct UsersAdd: AsyncParsableCommand {
     @Option(help: "\(UserRole.allNames).")
     var role: UserRole
 
-    @Option(name: .customLong("app"), help: "The user's application; see 'holdfast apps'.")
+    @Option(name: .customLong("app"), help: "The user's application; needed if there are several.")
     var application: String?
 
     func run() async throws {
         let secret = password.resolve()
         let role = role.name
         try UserSetting(name: name, role: role, app: application).check(replacing: nil)
+        if application == nil, !self.role.spansCluster,
+            case let apps = await options.cluster.connect().listing().apps.map(\.name),
+            apps.count > 1
+        {
+            throw ValidationError(
+                "name the user's application with --app: \(apps.joined(separator: ", "))"
+            )
+        }
         let problem =
             "the user '\(name)' exists already; 'holdfast users password' sets a new password"
         try await options.change(name, orReport: problem) {
@@ -293,7 +301,7 @@ struct UsersEnable: AsyncParsableCommand {
 struct UsersRemove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Removes a user. Without users, clients need not log in."
+        abstract: "Removes a user. Without users, each node serves only its own machine."
     )
 
     @OptionGroup var options: UserOptions
@@ -327,8 +335,7 @@ struct UsersList: AsyncParsableCommand {
             return printOutput(json: ["users": .list(items)])
         }
         if users.isEmpty {
-            printOutput("no users: clients need not log in")
-            printOutput("a cluster with 'transport' may then serve only those on its own machines")
+            printOutput("no users: each node serves only its own machine, unless it has --insecure")
         }
         let rows = users.map { user in
             let state = user.isEnabled ? "" : "   disabled"

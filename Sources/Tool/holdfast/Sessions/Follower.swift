@@ -51,10 +51,12 @@ extension ClientOptions {
     /// to repeat after a `HoldfastError`. With `isOnce`, the first error ends the command.
     func follow(
         isOnce: Bool,
+        spansApplications: Bool = false,
         isCancelled: () -> Bool = { false },
         _ step: (HoldfastClient) async throws -> Bool
     ) async throws {
         var outage = Outage()
+        var needsApplication = !spansApplications
         var configured = cluster.clientConfiguration()
         // All seeds may have been replaced since the start, so a new client also gets these.
         var discovered: [NodeAddress] = []
@@ -62,8 +64,11 @@ extension ClientOptions {
             var settings = configured
             settings.seeds += discovered.filter { !configured.seeds.contains($0) }
             var isDone = false
-            try await run(isStreaming: true, settings: settings) { client in
+            try await run(isStreaming: true, spansApplications: true, settings: settings) {
+                client in
                 do {
+                    if needsApplication { try await requireApplication(client) }
+                    needsApplication = false
                     while !isCancelled(), try await step(client) {
                         if outage.end() { reportError("the cluster answers again") }
                     }

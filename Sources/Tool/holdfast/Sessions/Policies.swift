@@ -22,11 +22,11 @@ struct PolicyCommand: AsyncParsableCommand {
 struct PolicySet: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set",
-        abstract: "Sets a policy, replacing one with the same name.",
+        abstract: "Creates a policy, or changes the named settings of one.",
         discussion: """
-            A policy is set as a whole: options that are not given set no limit. Times are in \
-            seconds, or such as 30m, 12h or 90d. --preset starts with the limits of NIST SP \
-            800-63B, of OWASP or for phones, which the other options change.
+            Settings that are not named stay as they are; 'off' removes a limit. Times are in \
+            seconds, or such as 30m, 12h or 90d. --preset sets the limits of NIST SP 800-63B, of \
+            OWASP or for phones, which the other options change.
             """
     )
 
@@ -37,11 +37,17 @@ struct PolicySet: AsyncParsableCommand {
 
     @OptionGroup var limits: PolicyOptions
 
+    @Flag(help: "Remove the settings that are not named.")
+    var replace = false
+
     func run() async throws {
-        let setting = limits.setting(named: name)
-        let policy = setting.policy
         try await options.run { client in
-            let before = try await client.policies.list().map(PolicySetting.init)[setting]
+            let before = try await client.policies.list().map(PolicySetting.init)
+                .first { $0.policy.name.utf8.elementsEqual(name.utf8) }
+            let setting = try limits.setting(
+                changing: (replace ? nil : before?.policy) ?? Policy(name: name)
+            )
+            let policy = setting.policy
             try setting.check(replacing: before)
             let losses = await setting.losses(replacing: before, in: options.cluster.discover())
             reportWarnings(losses.map { "\(setting.title): \($0)" })
@@ -96,7 +102,7 @@ struct PolicyExplain: AsyncParsableCommand {
 struct PolicyEnd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "end",
-        abstract: "Permanently ends all sessions that are under a policy now.",
+        abstract: "Permanently ends all sessions that are under a policy now, in all applications.",
         discussion: "'default' applies to all sessions without a policy."
     )
 
@@ -136,13 +142,13 @@ extension Policy {
     fileprivate var report: Report { Report(rows) }
 
     fileprivate var rows: [(name: String, value: Report.Value)] {
-        func seconds(_ duration: Duration?, or absent: Report.Value = .none) -> Report.Value {
-            duration.map { .number($0.components.seconds) } ?? absent
+        func seconds(_ duration: Duration?, or absent: Report.Value = .off) -> Report.Value {
+            duration.map { .seconds($0) } ?? absent
         }
         var rows: [(name: String, value: Report.Value)] = [
             ("name", .text(name)), ("idle", seconds(idle, or: .unset)),
             ("ttl", seconds(lifetime, or: .unset)),
-            ("max", cap.map { .text($0.text) } ?? .none), ("rotate", seconds(rotateAfter)),
+            ("max", cap.map { .text($0.text) } ?? .off), ("rotate", seconds(rotateAfter)),
             ("grace", seconds(grace, or: .unset)), ("reuse", .text(reuse.rawValue)),
             ("remember", seconds(remember, or: .unset)), ("ip", .text(address.rawValue)),
             ("agent", .text(agent.rawValue)), ("proof", seconds(proofEvery)),
@@ -169,8 +175,9 @@ extension Policy {
             lines.append("  is reported, but not ended, if it moves or is used from two places")
         }
         let level = assuranceLevel.map { "meets the limits of NIST SP 800-63B, AAL\($0)" }
-        let none = "meets no limits of NIST SP 800-63B: that has to be justified"
-        return lines + [level ?? none]
+        return lines + [
+            level ?? "can last longer than NIST SP 800-63B allows at any level: 30 days"
+        ]
     }
 
     private var timeoutLines: [String] {

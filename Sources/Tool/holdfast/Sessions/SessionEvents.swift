@@ -73,7 +73,11 @@ struct SessionEventsCommand: AsyncParsableCommand {
         var end: (cursor: String, time: CreationTime)?
         // A temporary file may have had no name from the start.
         let wasOutputDeleted = isOutputDeleted
-        try await options.follow(isOnce: once, isCancelled: isOutputClosed) { client in
+        try await options.follow(
+            isOnce: once,
+            spansApplications: handles,
+            isCancelled: isOutputClosed
+        ) { client in
             let requestTime = CreationTime.now
             if once, end == nil {
                 let newest = try await client.sessions.eventPage(after: .now, limit: 1)

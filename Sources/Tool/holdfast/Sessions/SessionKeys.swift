@@ -58,7 +58,7 @@ struct RuleOptions: ParsableArguments {
 struct SessionKeysAdd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Adds a rule, or replaces the settings of the rule with this prefix.",
+        abstract: "Adds a rule, or changes the named settings of the rule with this prefix.",
         discussion: """
             Only sessions may have the prefix: a deleted entry of a cache could not be stored again.
             """
@@ -78,8 +78,10 @@ struct SessionKeysAdd: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = await options.cluster.connect()
-        let rules = rule.rules(remember: remember, exceptSuffix: exceptSuffix)
         let before = await cluster.rules().map(RuleSetting.init)
+        let rules = rule.rules(remember: remember, exceptSuffix: exceptSuffix).map {
+            $0.keeping(before[$0], remember: remember == nil, exceptSuffix: exceptSuffix == nil)
+        }
         let others = Settings(apps: await cluster.listing().apps.map(AppSetting.init))
         for rule in rules { try rule.check(replacing: before[rule], in: others) }
         for rule in rules { await cluster.require(rule.subcommand) }

@@ -15,6 +15,10 @@ struct Report {
         case time(Timestamp)
         /// No value: "never" in text, `null` in JSON.
         case none
+        /// No limit: "off" in text, `null` in JSON.
+        case off
+        /// A duration; in JSON, its seconds.
+        case seconds(Duration)
         /// No value, so that another applies: "default" in text, `null` in JSON.
         case unset
         case fields(SessionFields)
@@ -105,6 +109,10 @@ struct Report {
             case .time(let time): return [name + Self.relativeText(time)]
             case .none: return [name + "never"]
             case .unset: return [name + "default"]
+            case .off: return [name + "off"]
+            case .seconds(let duration):
+                let words = duration < .seconds(60) ? "" : " (\(duration.words))"
+                return [name + "\(duration.components.seconds) s" + words]
             case .fields(let fields):
                 return fields.map { "  " + $0.name.padded(16) + TerminalText.line($0.value) }
             }
@@ -119,7 +127,8 @@ struct Report {
                 case .bytes(let bytes): (name, .text(String(decoding: bytes, as: UTF8.self)))
                 case .number(let number): (name, .integer(number))
                 case .time(let time): (name, .number(time.millisecondsSince1970))
-                case .none, .unset: (name, .null)
+                case .seconds(let duration): (name, .integer(duration.components.seconds))
+                case .none, .unset, .off: (name, .null)
                 case .fields(let fields): (name, Report(fields: fields).json)
                 }
             }

@@ -33,7 +33,7 @@ def new_cluster(cluster: Cluster, init: str, start: str, ready: str, add_user: s
     (cluster.folder / "holdfast.yaml").rename(cluster.folder / "CONFIG")
     for node in cluster.nodes:
         # The machines share a file system here.
-        cluster.start(node, f"{cluster.shell.use(start)} --data n1")
+        cluster.start(node, f"{cluster.shell.use(start)} --data {node.data}")
     cluster.shell.repeat(ready)
     cluster.client.login = ("web", password(cluster.run(add_user)))
     cluster.run("holdfast certs ca > ca.pem")

@@ -64,7 +64,7 @@ def raise_limit(cluster: Cluster, memory: str, clients: str) -> None:
     cluster.begin("limits: {max-memory: 16MiB}")
     wait(lambda: cluster.client.refusal(cluster.host, "SET", uuid.uuid4(), "x" * 1_000_000).startswith("OOM"), "a full memory")
     expect_only_logins_refused(cluster)
-    cluster.configure(inline("full-memory", "limits: {"))
+    cluster.configure("limits: {max-memory: 4GiB}")
     cluster.reload()
     wait(lambda: f"maxmemory:{4 << 30}" in cluster.run(memory), "INFO has the new limit")
     info = cluster.run(clients)

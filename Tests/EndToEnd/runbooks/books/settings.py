@@ -31,12 +31,12 @@ def mend(cluster: Cluster, doctor: str, waive: str) -> None:
         return {each["check"]: each["command"] for each in json.loads(output)["findings"]}
 
     def finds(checks: str) -> None:
-        wait(lambda: set(commands()) == {"tls", *checks.split()}, f"the findings are: tls {checks}")
+        wait(lambda: set(commands()) == {"tls", "zones", *checks.split()}, f"the findings are: tls zones {checks}")
 
     cluster.begin("transport: {peers: tls, clients: both}")
     cluster.client.ask_all(cluster.host, [("SET", "sess:secret", "1"), ("SELECT", 2), ("IMPORT.BEGIN",)])
     cluster.run("holdfast session-keys add wrong:")
-    finds("users memory backup logouts sessions rules import")
+    finds("users backup logouts sessions rules import")
     for check in ("sessions", "import"):
         cluster.run(commands()[check])
     cluster.run("holdfast session-keys remove wrong: && holdfast backup FILE")
@@ -44,10 +44,10 @@ def mend(cluster: Cluster, doctor: str, waive: str) -> None:
     become_operator(cluster)
     cluster.configure("limits: {max-memory: 256MiB}")
     cluster.run(f"kill -HUP {cluster.nodes[0].process.pid}")
-    finds("memory settings")
-    cluster.reload(commands()["memory"])
+    finds("settings")
+    cluster.reload()
     finds("")
     cluster.run(waive)
     cluster.stop(cluster.nodes[0])
-    wait(lambda: set(commands()) - {"logouts"} == {"tls", "nodes"}, "all checks work without the first node")
+    wait(lambda: set(commands()) - {"logouts"} == {"tls", "zones", "nodes"}, "all checks work without the first node")
     cluster.start(cluster.nodes[0])

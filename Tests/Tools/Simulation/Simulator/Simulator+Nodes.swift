@@ -111,8 +111,8 @@ extension Simulator {
             tuning: options.tuning,
             highestLevel: node.release
         )
-        replica.isNewCluster =
-            node.starts == 1 && node.number <= options.nodes && options.faults.upgrade == nil
+        replica.isNewCluster = node.number <= options.nodes && options.faults.upgrade == nil
+        replica.startsTogether = options.startsTogether
         replica.isRiseDue = options.faults.upgrade == nil || options.risesByItself
         let process = Process(replica, on: node, in: self, knownPeers: knownPeers(of: node))
         process.knownPeers.level = max(.floor, machine.level)

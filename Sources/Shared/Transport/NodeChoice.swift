@@ -8,18 +8,18 @@
 //
 // It must never guess: with several matches, or if rules 2 and 3 disagree, there is no choice.
 
-import ClusterConfig
+package import ClusterConfig
 import Glibc
-import NodeBasics
-import Transport
+import HoldfastLookup
+package import NodeBasics
 
 /// What a process can find out about its machine.
-struct Machine {
+package struct Machine {
     var name: String
     /// Returns whether a host has an address of this machine; `nil` if it has no address at all.
-    var has: (_ host: String) -> Bool?
+    package var has: (_ host: String) -> Bool?
 
-    static var this: Machine {
+    package static var this: Machine {
         var bytes = [CChar](repeating: 0, count: 256)
         // This cannot fail: the name has at most 64 bytes.
         gethostname(&bytes, bytes.count - 1)
@@ -45,13 +45,24 @@ struct Machine {
     }
 }
 
-enum NodeChoice {
+package enum NodeChoice {
     /// The node, and the reason for choosing it.
     case one(NodeConfiguration, because: String)
     /// Each of these nodes may be meant.
     case several([NodeConfiguration], problem: String)
     /// No node is on this machine. That may change if some hosts have no address yet.
     case noNode(problem: String, isTemporary: Bool)
+
+    /// `option` is the value of `--node`.
+    package init(option: String?, in configuration: ClusterConfiguration) throws(StartError) {
+        if let option {
+            try self.init(named: option, by: "--node", in: configuration)
+        } else if let name = getenv("HOLDFAST_NODE").map({ String(cString: $0) }), !name.isEmpty {
+            try self.init(named: name, by: "HOLDFAST_NODE", in: configuration)
+        } else {
+            self.init(on: .this, in: configuration)
+        }
+    }
 
     init(
         named name: String,
@@ -113,7 +124,7 @@ enum NodeChoice {
     static let advice = "Name the node with --node or HOLDFAST_NODE"
 
     /// Returns the chosen node, or throws the reason why there is none.
-    func require() throws(StartError) -> (node: NodeConfiguration, reason: String) {
+    package func require() throws(StartError) -> (node: NodeConfiguration, reason: String) {
         switch self {
         case .one(let node, let reason): return (node, reason)
         case .several(_, let problem): throw .reason(.usage("\(problem). \(Self.advice)"))
@@ -123,9 +134,4 @@ enum NodeChoice {
             throw .reason(isTemporary ? .unavailable(text) : .usage(text))
         }
     }
-}
-
-extension [NodeConfiguration] {
-    /// The names, for a message.
-    var names: String { map(\.name).joined(separator: ", ") }
 }

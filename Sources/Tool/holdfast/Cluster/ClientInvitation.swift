@@ -1,0 +1,138 @@
+// Installs an invitation for a proxy or for backups. Their units read the file `cluster.env`, whose
+// variable CLUSTER has the tool's options.
+
+import ArgumentParser
+import ClusterConfig
+import ClusterStatus
+import FoundationEssentials
+import Glibc
+import HoldfastAdmin
+import HoldfastClient
+import HoldfastProxy
+import NodeBasics
+import Sealing
+import TextFiles
+import Transport
+
+struct ClientInvitation {
+    private let invitation: Invitation
+    private let directory: String
+    /// The lines of `cluster.env` before this run.
+    private let previous: [String]?
+    /// The authorities in `ca.pem` before this run, and those of the invitation.
+    private let authorities: (old: Set<[UInt8]>, new: Set<[UInt8]>)
+
+    /// Throws if the directory has the files of another cluster.
+    init(_ invitation: Invitation, in directory: String) throws(SetupError) {
+        (self.invitation, self.directory) = (invitation, directory)
+        previous = try Installation.text(at: directory + "/cluster.env")?.trimmedLines
+        let authority = try Installation.text(at: directory + "/ca.pem")
+        authorities = (
+            Invitation.authorities(in: authority), Invitation.authorities(in: invitation.authority)
+        )
+        // A restored cluster has another id, and the same authority.
+        let isRelated = !authorities.old.isDisjoint(with: authorities.new)
+        guard isUpdate || isRelated || authority == nil && previous == nil else {
+            throw SetupError(
+                .refused(
+                    "\(directory) has the files of another cluster. If nothing needs them, move "
+                        + "them away"
+                )
+            )
+        }
+    }
+
+    /// Whether the machine has joined this cluster before.
+    var isUpdate: Bool { previousValue("CLUSTER_ID") == invitation.cluster }
+
+    private func previousValue(_ name: String) -> String? {
+        previous?.first { $0.hasPrefix(name + "=") }.map { String($0.dropFirst(name.count + 1)) }
+    }
+
+    private var options: [String] {
+        invitation.seeds.flatMap { ["--node", $0] }
+            + (invitation.authority == nil ? [] : ["--ca", directory + "/ca.pem"])
+            + (invitation.user.map { ["--user", $0, "--password-file", directory + "/password"] }
+                ?? [])
+    }
+
+    var words: String { options.map(\.shellWord).joined(separator: " ") }
+
+    func install(with files: inout Installation) async throws {
+        try await checkWithCluster()
+        let variables = """
+            # Written by 'holdfast join'.
+            CLUSTER_ID=\(invitation.cluster)
+            CLUSTER_USER=\(invitation.user ?? "")
+            CLUSTER=\(words)
+
+            """
+        // A restore needs the configuration after the loss of all nodes.
+        let contents = [
+            ("cluster.env", variables),
+            ("ca.pem", authorities.old == authorities.new ? nil : invitation.authority),
+            ("password", invitation.password),
+            (ClusterConfiguration.fileName, invitation.configuration),
+        ]
+        for case (let name, let text?) in contents {
+            try files.write(text, to: "\(directory)/\(name)", isSecret: name == "password")
+        }
+    }
+
+    /// Call this when the units have the new user.
+    func removePreviousUser() async throws {
+        guard let name = previousValue("CLUSTER_USER"), !name.isEmpty, name != invitation.user
+        else { return }
+        _ = try await Users(of: ClusterOptions.parse(options).connect()).remove(name)
+    }
+
+    /// Connects as the proxy or the backups will. The cluster may still be starting.
+    private func checkWithCluster() async throws {
+        let authority = FileManager.default.temporaryDirectory.appending(
+            path: "holdfast-\(UUID()).pem"
+        )
+        defer { unlink(authority.path) }
+        try invitation.authority?.write(to: authority, atomically: false, encoding: .utf8)
+        let login = invitation.user.map { (name: $0, password: invitation.password ?? "") }
+        let encryption = Encryption(
+            trusting: invitation.authority == nil ? nil : authority.path,
+            as: login,
+            guardsPasswords: true
+        )
+        let seeds = invitation.seeds.compactMap { NodeAddress($0) }.map { ($0.host, $0.port) }
+        do {
+            let access = ProxyAccess(encryption, login: login)
+            let found = try await ProxyStart.find(
+                seeds: seeds,
+                access,
+                checksPorts: invitation.kind == .proxy
+            )
+            guard found.cluster != invitation.cluster else { return }
+        } catch {
+            switch error.cause {
+            case .login, .role:
+                throw SetupError(
+                    .refused(
+                        "the invitation is outdated: its user or password has changed since. Make "
+                            + "a new one"
+                    )
+                )
+            case .distrust:
+                throw SetupError(
+                    .refused(
+                        "the invitation is outdated, because the keys have changed, or another "
+                            + "cluster has its addresses (\(error)). Make a new one"
+                    )
+                )
+            case .otherCluster: break
+            case nil:
+                throw SetupError(
+                    .unavailable("no node answers (\(error)). Start the nodes, or open their ports")
+                )
+            }
+        }
+        throw SetupError(
+            .refused("another cluster has the addresses of the invitation. Make a new one there")
+        )
+    }
+}

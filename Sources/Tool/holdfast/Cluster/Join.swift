@@ -1,0 +1,226 @@
+// Implements `holdfast join`: installs an invitation, checks it, and starts its units. If a check
+// fails, the machine keeps the files that it had.
+
+import ArgumentParser
+import Bytes
+import ClusterConfig
+import Glibc
+import HoldfastAdmin
+import NodeBasics
+import Sealing
+import TextFiles
+
+struct Join: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Sets this machine up from the output of 'holdfast invite', and starts its part.",
+        discussion: """
+            Run it as root. It replaces no file of another cluster, and is safe to repeat.
+
+            Exit codes: 0 done, 1 a unit has failed, 64 wrong arguments, 65 the invitation is \
+            damaged, 69 the cluster does not answer, 73 the invitation is outdated or another \
+            cluster's, 74 a file cannot be written, 78 the node would not start.
+            """
+    )
+
+    @Argument(help: "The invitation, or - for standard input.", completion: .file())
+    var file: String
+
+    @Option(help: "This machine's node, if neither its name nor its address shows that.")
+    var node: String?
+
+    @Option(help: "Write the files there, and start nothing.", completion: .directory)
+    var directory: String?
+
+    @Flag(help: "Print one JSON object instead of text.")
+    var json = false
+
+    /// What is left to do after the files are installed.
+    private struct Outcome {
+        var part: String
+        /// The commands that start the part under systemd.
+        var units: [[String]]
+        var withoutSystemd: String
+        var next: String?
+        /// Runs after those commands.
+        var finish: () async throws -> Void = {}
+    }
+
+    private var usesSystemd: Bool { directory == nil && access("/run/systemd/system", F_OK) == 0 }
+
+    func run() async throws {
+        let invitation = try Invitation(parsing: read())
+        let usual =
+            switch invitation.kind {
+            case .node: ClusterConfiguration.packageDirectory
+            case .proxy: ClusterConfiguration.packageDirectory + "-proxy"
+            case .backups: ClusterConfiguration.packageDirectory + "/backups"
+            }
+        let directory = absolutePath(directory ?? usual)
+        var files = try Installation(in: directory)
+        let outcome: Outcome
+        do {
+            outcome =
+                switch invitation.kind {
+                case .node: try await installNode(invitation, in: directory, &files)
+                case .proxy:
+                    try await installProxy(ClientInvitation(invitation, in: directory), &files)
+                case .backups:
+                    try await installBackups(ClientInvitation(invitation, in: directory), &files)
+                }
+        } catch {
+            files.undo()
+            guard let reason = (error as? SetupError)?.reason else { throw error }
+            throw CommandFailure(reason, after: "nothing was changed: ")
+        }
+        try files.finish(keeping: "\(directory)/\(ClusterConfiguration.fileName)")
+        for arguments in outcome.units where usesSystemd {
+            let command = "systemctl " + arguments.joined(separator: " ")
+            reportError("running: \(command)")
+            guard try await execute(["systemctl", "--quiet"] + arguments) else {
+                throw CommandFailure(
+                    "the files are installed, but '\(command)' has failed. Mend that, and join "
+                        + "again"
+                )
+            }
+        }
+        try await outcome.finish()
+        let steps = [usesSystemd ? nil : outcome.withoutSystemd, outcome.next].compactMap(\.self)
+        guard !json else {
+            return printOutput(json: [
+                "kind": .text(invitation.kind.rawValue), "clusterId": .text(invitation.cluster),
+                "written": .texts(files.paths), "started": .flag(usesSystemd),
+                "next": .texts(steps),
+            ])
+        }
+        printOutput(files.paths.map { "Wrote \($0)." })
+        printOutput("This machine \(usesSystemd ? "runs" : "is set up for") \(outcome.part).")
+        if !steps.isEmpty { printOutput(["Next, run:"] + steps.map { "  " + $0 }) }
+    }
+
+    private func read() -> String {
+        do {
+            guard file == "-" else { return try FileText.read(file, bytesMax: Invitation.bytesMax) }
+            // Under ssh the input may be a socket, which has no path.
+            return String(
+                decoding: try FileText.bytes(of: STDIN_FILENO, bytesMax: Invitation.bytesMax),
+                as: UTF8.self
+            )
+        } catch {
+            fail(.usage("the invitation cannot be read: \(error.reason)"))
+        }
+    }
+
+    private func installNode(
+        _ invitation: Invitation,
+        in directory: String,
+        _ files: inout Installation
+    ) async throws -> Outcome {
+        let part = try NodeInvitation(invitation, in: directory, name: node)
+        try part.install(with: &files)
+        let next = try await part.checkWithCluster()
+        // The package's unit finds its node alone, and can write only to the package's directory.
+        var settings = node.map { ["Environment=HOLDFAST_NODE=\($0)"] } ?? []
+        if usesSystemd, !(part.data + "/").hasPrefix(NodeConfiguration.packageData + "/") {
+            settings.append("ReadWritePaths=\(JSON.quote(part.data))")
+            if access(part.data, F_OK) != 0 {
+                _ = try await execute([
+                    "install", "-d", "-o", "holdfast", "-g", "holdfast", "-m", "700", part.data,
+                ])
+            }
+        }
+        let arguments = ["--config", part.path, "--node", part.node.name]
+        guard try await execute([DevNodes.program, "--check"] + arguments) else {
+            let advice = next == nil ? "" : ". A new node needs an empty \(part.data)"
+            throw SetupError(
+                .configuration("the node would not start, for the reason above\(advice)")
+            )
+        }
+        if usesSystemd, !settings.isEmpty {
+            let text = (["[Service]"] + settings).map { $0 + "\n" }.joined()
+            try files.write(text, to: "/etc/systemd/system/holdfast.service.d/join.conf")
+        }
+        let option = self.directory == nil ? "" : " --config \(part.path.shellWord)"
+        return Outcome(
+            part: "the node \(part.node.name)",
+            units: [["enable", "holdfast"], ["reload-or-restart", "holdfast"]],
+            withoutSystemd: (["holdfastd"] + arguments).map(\.shellWord).joined(separator: " "),
+            next: next.map { "holdfast \($0)\(option)" }
+        )
+    }
+
+    private func installProxy(_ part: ClientInvitation, _ files: inout Installation) async throws
+        -> Outcome
+    {
+        let checksPort =
+            usesSystemd && access(ClusterConfiguration.packageDirectory + "/proxy.env", F_OK) != 0
+        // Another server there would get the application's sessions, and the unit would only retry.
+        if checksPort, DevDirectory.isInUse(6_379),
+            try await !execute(["systemctl", "--quiet", "is-active", "holdfast-proxy"])
+        {
+            throw SetupError(
+                .unavailable(
+                    "port 6379 is in use. Stop the Redis there, or write 'OPTIONS=--listen 6380' "
+                        + "to "
+                        + "/etc/holdfast/proxy.env"
+                )
+            )
+        }
+        try await part.install(with: &files)
+        return Outcome(
+            part: "the proxy for Redis clients, by default at 127.0.0.1:6379",
+            units: [
+                ["enable", "holdfast-proxy"],
+                [part.isUpdate ? "reload-or-restart" : "restart", "holdfast-proxy"],
+            ],
+            withoutSystemd: "holdfast proxy \(part.words)"
+        ) {
+            guard checksPort else { return }
+            let listens = await poll(for: .seconds(15), every: .milliseconds(50)) {
+                DevDirectory.isInUse(6_379)
+            } until: {
+                $0
+            }
+            guard listens else {
+                throw CommandFailure(
+                    "the proxy does not listen: see 'journalctl -u holdfast-proxy'"
+                )
+            }
+        }
+    }
+
+    private func installBackups(_ part: ClientInvitation, _ files: inout Installation) async throws
+        -> Outcome
+    {
+        try await part.install(with: &files)
+        return Outcome(
+            part: "the backups",
+            units: [
+                ["enable", "holdfast-logouts"], ["restart", "holdfast-logouts"],
+                ["enable", "--now", "holdfast-backup.timer"], ["start", "holdfast-backup"],
+            ],
+            withoutSystemd: "holdfast backup DIRECTORY --keep 24 \(part.words)",
+            finish: part.removePreviousUser
+        )
+    }
+
+    /// Runs a program, whose output goes to standard error. Returns whether it has succeeded.
+    private func execute(_ arguments: [String]) async throws -> Bool {
+        let pid: CInt
+        do {
+            pid = try Spawn.inBackground(
+                arguments,
+                output: STDERR_FILENO,
+                errorOutput: STDERR_FILENO
+            )
+        } catch {
+            throw SetupError(.unavailable("\(arguments[0]) cannot be started: \(error.reason)"))
+        }
+        // As long as the unit gives a backup.
+        let status = await poll(for: .seconds(7_200), every: .milliseconds(50)) {
+            CommandExitStatus(reaping: pid)
+        } until: {
+            $0 != nil
+        }
+        return status == .exitCode(0)
+    }
+}
