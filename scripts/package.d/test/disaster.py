@@ -53,17 +53,12 @@ def log_out(application: Application, address: str, ended: list[str]) -> None:
 
 
 def set_up(node: Machine, vault: Machine) -> None:
-    on_node, on_vault = code("Set it up")
-    follow(node, on_node)
-    copy(node, vault, "backup.env", "ca.pem")
-    vault.upload(node.tree / "etc/holdfast/holdfast.yaml")
-    with (vault.tree / "root/backup.env").open("a") as file:
-        file.write(f"KEEP={KEEP}\n")
+    (vault.tree / "etc/holdfast/backup.env").write_text(f"KEEP={KEEP}\n")
     drop_in = vault.tree / "etc/systemd/system/holdfast-backup.timer.d/test.conf"
     drop_in.parent.mkdir()
     drop_in.write_text("[Timer]\nOnCalendar=\nOnCalendar=*:*:0/5\nRandomizedDelaySec=0\nAccuracySec=1s\n")
     vault.run("systemctl", "daemon-reload")
-    follow(vault, on_vault)
+    node.invite(vault, "backups")
 
 
 def wait_for_backups(vault: Machine, count: int) -> None:
@@ -129,7 +124,7 @@ def lose_disks(cluster: list[Machine], vault: Machine) -> None:
 
 
 def recover(cluster: list[Machine], vault: Machine, keys: Path) -> None:
-    collect, restore, start_node, resume = code("After the loss of all nodes")
+    collect, restore, start_node, resume, _ = code("After the loss of all nodes")
     follow(vault, collect)
     states = set()
     for number, machine in enumerate(cluster, 1):
@@ -141,6 +136,7 @@ def recover(cluster: list[Machine], vault: Machine, keys: Path) -> None:
         follow(machine, start_node)
     wait_until_ready(cluster)
     follow(vault, resume)
+    cluster[0].invite(vault, "backups")
 
 
 def has_checked(application: Application, address: str, ended: list[str]) -> bool:

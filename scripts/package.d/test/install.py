@@ -52,7 +52,9 @@ def archive(paths: Paths) -> str:
         for command in (
             f"tar -xf {file} -C /usr/local --strip-components=1 --no-overwrite-dir",
             "useradd --system --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast",
+            "useradd --system --user-group --home-dir /nonexistent --shell /usr/sbin/nologin holdfast-proxy",
             "install -d -g holdfast -m 2750 /etc/holdfast",
+            "install -d -g holdfast-proxy -m 2750 /etc/holdfast-proxy",
             "install -d -o holdfast -g holdfast -m 700 /var/lib/holdfast /var/backups/holdfast",
             f"holdfast init {machine.host.address}",
             "holdfastd --check",

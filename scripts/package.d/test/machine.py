@@ -1,5 +1,6 @@
 """Machines that boot a real systemd, under systemd-nspawn."""
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -92,6 +93,12 @@ class Machine:
 
     def run(self, *words: Word) -> str:
         return run(*self.inside(), *words)
+
+    def invite(self, other: "Machine", *words: Word) -> str:
+        """Pipes 'holdfast invite' to 'holdfast join' on the other machine, as ssh would."""
+        invite, join = (shlex.join(map(str, machine.inside())) for machine in (self, other))
+        arguments = shlex.join(map(str, words))
+        return run("bash", "-o", "pipefail", "-c", f"{invite} holdfast invite {arguments} | {join} holdfast join -")
 
     def upload(self, file: Path) -> str:
         """Copies a file to root's directory, and returns its path for commands."""

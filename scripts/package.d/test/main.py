@@ -12,6 +12,7 @@ import compose
 import contents
 import disaster
 import install
+import invitations
 import kubernetes
 import manifests
 import proxy
@@ -28,6 +29,7 @@ STAGES: dict[str, Callable[[Paths], str]] = {
     "contents": contents.check,
     "first-login": install.first_login,
     "archive": install.archive,
+    "invitations": invitations.check,
     "service": service.operate,
     "proxy": proxy.check,
     "upgrade": service.upgrade,

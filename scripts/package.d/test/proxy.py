@@ -30,16 +30,12 @@ def check(paths: Paths) -> str:
         for machine in *cluster, web:
             machine.install(paths.package)
         application = service.start(cluster)
-        folder, login = web.tree / "etc/holdfast", f"AUTH {USER} {application.password}"
-        options = " ".join(f"--node {address}:7101" for address in service.addresses(cluster)[:2])
-        options += " --ca /etc/holdfast/ca.pem"
-        (folder / "ca.pem").write_text(application.authority)
-        (folder / "proxy.env").write_text(f"OPTIONS={options}\n")
+        login = f"AUTH {USER} {application.password}"
         # A forbidden system call kills the proxy instead of failing unseen.
         drop_in = web.tree / f"etc/systemd/system/{UNIT}.service.d/test.conf"
         drop_in.parent.mkdir()
         drop_in.write_text("[Service]\nSystemCallErrorNumber=kill\n")
-        web.run("systemctl", "enable", "--now", UNIT)
+        cluster[0].invite(web, "proxy")
         wait_for("the proxy", lambda: ask(web, login, "PING") == "+PONG")
         for count, machine in enumerate(cluster, 1):
             machine.run("systemctl", "kill", "--signal=KILL", "holdfast")
@@ -52,15 +48,15 @@ def check(paths: Paths) -> str:
         web.boot()
         wait_for("the proxy to start with its machine", lambda: ask(web, login, "EXISTS visits") == ":1")
 
-        (folder / "web.password").write_text(application.password)
-        options += f" --user {USER} --password-file /etc/holdfast/web.password --listen {SOCKET}"
-        (folder / "proxy.env").write_text(f"OPTIONS={options}\n")
-        drop_in.write_text(drop_in.read_text() + "Group=www-data\n")
-        web.run("systemctl", "daemon-reload")
+        (web.tree / "etc/holdfast-proxy/web.password").write_text(application.password)
+        options = f"--user {USER} --password-file /etc/holdfast-proxy/web.password --listen {SOCKET}"
+        (web.tree / "etc/holdfast/proxy.env").write_text(f"OPTIONS={options}\n")
         web.run("systemctl", "restart", UNIT)
         wait_for("the proxy's socket", lambda: ask_socket(web, "EXISTS visits") == b":1")
-        expect(web.run("stat", "--format=%G %a", SOCKET) == "www-data 660", "the socket has other permissions")
+        expect(web.run("stat", "--format=%G %a", SOCKET) == "holdfast-proxy 660", "the socket has other permissions")
 
-        cluster[0].run("systemctl", "enable", "--now", UNIT)
+        cluster[0].invite(cluster[0], "proxy")
         wait_for("the proxy beside a node", lambda: ask(cluster[0], login, "EXISTS visits") == ":1")
-    return "the proxy under systemd: three kills, reload, reboot, a socket for another group, and beside a node"
+        reader = cluster[0].attempt("runuser", "-u", cluster[0].unit("User", UNIT), "cat", "/etc/holdfast/keys")
+        expect("Permission denied" in reader.stderr, "the proxy's user can read the keys")
+    return "the proxy under systemd: three kills, reload, reboot, a socket, and beside a node"

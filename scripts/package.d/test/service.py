@@ -24,13 +24,9 @@ def start(cluster: list[Machine]) -> Application:
     """Follows docs/operations/install.md."""
     first = cluster[0]
     first.run("holdfast", "init", *(machine.host.address for machine in cluster))
-    for machine in cluster[1:]:
-        files = [machine.upload(first.tree / "etc/holdfast" / name) for name in ("holdfast.yaml", "keys")]
-        machine.run("install", "-g", "holdfast", "-m", "640", *files, "/etc/holdfast")
     for machine in cluster:
-        machine.run("holdfastd", "--check")
         # Returns when the node reports that it is ready, which must not depend on the machines after it.
-        machine.run("systemctl", "enable", "--now", "holdfast")
+        first.invite(machine, "node")
     wait_until_ready(cluster)
     return add_application(first.run)
 
