@@ -79,8 +79,8 @@ class Run:
         text = options.config.read_text() if options.config else SETTINGS
         wanted = settings(text + "\n", getattr(self.story, "SETTINGS", ""))
         # Successive seeds alternate, and so do the scenarios of one run.
-        if (options.seed + SCENARIOS.index(self.name)) % 2:
-            wanted.setdefault("database-0", "database-0: together")
+        placement = "together" if (options.seed + SCENARIOS.index(self.name)) % 2 else "spread"
+        wanted.setdefault("database-0", f"database-0: {placement}")
         spare = getattr(self.story, "SPARE", 0)
         cluster = Cluster(self.folder, options.programs, count, options.seed, options.seconds, wanted, spare)
         if hasattr(self.story, "prepare"):

@@ -17,12 +17,13 @@ struct StruckCall {
     /// do without its ballast, and a stop after its checkpoint may leave the write-ahead log
     /// behind. SQLite ignores a failed sync of the directory, which it does by fdatasync; the
     /// node's own fsync of it comes later. If the disk is too full to record a new cluster level,
-    /// the next snapshot records it. The log and the record of what is durable are necessary.
+    /// the next snapshot records it, and the next start its limit of memory. The log and the record
+    /// of what is durable are necessary.
     var isFatal: Bool {
         let isLeftBehind = call == "unlink" && path == "/log.db-wal"
         let isLookedAtAgain = call == "fdatasync" && path.isEmpty
         let isNeeded = !path.hasPrefix("/snapshots/") && !["/ballast", "/applying"].contains(path)
-        let isRecordedLater = isDiskFull && path == "/identity.new"
+        let isRecordedLater = isDiskFull && ["/identity.new", "/max-memory.new"].contains(path)
         return isNeeded && !isLeftBehind && !isLookedAtAgain && !isRecordedLater
     }
 }

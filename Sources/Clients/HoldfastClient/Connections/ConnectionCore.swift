@@ -24,6 +24,7 @@ final class ConnectionCore: ChannelInboundHandler {
     var uncheckedClusterID: String?
     /// See `Configuration.proveKeys`; `nil` once the proof is sent.
     var proveKeys: (@Sendable (RESPValue) -> [String]?)?
+    private var isProofPending = false
     private var isAwaitingInfo = false
     private var timer: Scheduled<Void>?
     private var timerDeadline: NIODeadline?
@@ -190,12 +191,19 @@ final class ConnectionCore: ChannelInboundHandler {
     /// Returns whether requests may follow. Otherwise closes the connection, or sends the
     /// handshake's next request.
     private func completesHandshake(_ reply: RESPValue) -> Bool {
+        if exchange(&isProofPending, with: false), case .error = reply, let context {
+            // Without the keys, the next replies name the cause: another cluster, or no login.
+            write(helloCommand, context)
+            context.flush()
+            return false
+        }
         if case .error(let text) = reply {
             let refusal = Handshake.loginError(text, after: helloCommand)
             close(refusal?.message ?? "the server refused HELLO: \(text)", refusal: refusal)
             return false
         }
         if let prove = proveKeys.take(), let context {
+            isProofPending = true
             // A proof is valid once, and a later HELLO keeps the login.
             write(
                 helloCommand.prefix(2) + (prove(reply) ?? []) + helloCommand.dropFirst(2),

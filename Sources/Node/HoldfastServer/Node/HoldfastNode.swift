@@ -126,7 +126,7 @@ package struct HoldfastNode: Service {
         let limit = configuration.limits.inForce.memoryBytesMax
         recovery.checkMemory = memoryCheck(limit: limit, logger)
         var recovered = try recovery.open(space.directory, logger)
-        defaults.recordStart()
+        try defaults.recordStart()
         DeathReport(skips: recovery.skips(in: space.directory), logger: logger).run(on: &recovered)
         space.faults.set(.applyRecord, recovered.replicas[0].onApply == nil)
         return recovered

@@ -81,22 +81,21 @@ struct DefaultsCheck {
         guard let contents,
             contents.node == NodeIdentity(cluster: configuration.cluster, node: node.id)
         else { return }
-        if isStarting { record(thisStart) }
-        defer { if isStarting { record(lastStart) } }
-        var bytes = 0
+        if isStarting { try record(thisStart) }
+        var (bytes, isOpen) = (0, false)
         for group in contents.groups {
             progress()
             guard var machine = machines.removeValue(forKey: group.group),
                 let mark = try? group.replay(on: &machine)
             else { continue }
             bytes += machine.memoryBytes
-            if group.group.rawValue == 0, checksAccess, mark.position != .origin,
-                machine.userList.isEmpty,
-                wasInsecure || machine.level < .latest && !machine.isClosed
-            {
-                throw Self.lockOut
-            }
+            guard group.group.rawValue == 0, mark.position != .origin else { continue }
+            isOpen =
+                machine.userList.isEmpty
+                && (wasInsecure || machine.level < .latest && !machine.isClosed)
         }
+        if isStarting { try record(lastStart) }
+        if isOpen, checksAccess { throw Self.lockOut }
         try checkMemory(bytes, against: limit)
     }
 
@@ -133,14 +132,15 @@ struct DefaultsCheck {
         )
     )
 
-    func recordStart() { if lastStart != thisStart { record(thisStart) } }
+    func recordStart() throws(StartError) { if lastStart != thisStart { try record(thisStart) } }
 
-    /// After a failure, as on a full disk, the next start checks again.
-    private func record(_ start: String?) {
-        if let start {
-            try? DurableFile.replace(path, with: Array(start.utf8))
-        } else {
-            try? DurableFile.remove(path)
+    private func record(_ start: String?) throws(StartError) {
+        do throws(LogStoreError) {
+            guard let start else { return try DurableFile.remove(path) }
+            try DurableFile.replace(path, with: Array(start.utf8))
+        } catch {
+            // A full disk must not prevent the start. The next one then checks again.
+            guard case .noSpace = error else { throw .reason(FatalReason(error)) }
         }
     }
 }

@@ -187,7 +187,10 @@ extension Restore.Summary {
                 "sessions ended after the backup are valid again: see --revoked, --end-all"
             )
         } else {
-            lines.append("ended \(ended) sessions; \(unknown) handles are not in the backup")
+            lines.append(
+                "ended \(ended) sessions; \(unknown) others of the list were not live in the "
+                    + "backup, and need nothing"
+            )
         }
         if case .listed(let list) = ending {
             lines.append(
@@ -201,7 +204,8 @@ extension Restore.Summary {
                 "warning: no rule of 'holdfast session-keys' covers \(uncoveredKeys) keys "
                     + "of the backup, or a rule of their database was removed or changed later. "
                     + "If they are sessions of a middleware, later logouts are "
-                    + "undone: delete them, or send FLUSHDB, before clients connect. They are in "
+                    + "undone. To log all their users out instead, delete those keys before "
+                    + "clients connect. They are in "
                     + uncoveredDatabases.sorted().map { "database \($0)" }.joined(separator: ", ")
             )
         }
