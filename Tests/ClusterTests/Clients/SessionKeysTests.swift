@@ -76,7 +76,7 @@ struct SessionKeysTests {
             let restore = "restore \(backup) --groups 8 --node n1 --data \(cluster.data("new"))"
             let some = try tool("\(restore)1 --revoked \(list)", cluster)
             for part in [
-                "23 values", "ended 40 sessions; 0 handles", "covers 3 keys", "in database 0",
+                "23 values", "ended 40 sessions; 0 others", "covers 3 keys", "in database 0",
             ] {
                 #expect(some.contains(part), "\(some)")
             }

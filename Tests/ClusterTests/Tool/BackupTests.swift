@@ -75,7 +75,7 @@ struct BackupTests {
             // Before that are the directory, and the progress of a slow run.
             let reports = texts.map { $0.components(separatedBy: "from the backup of").last }
             #expect(Set(reports).count == 1, "\(texts)")
-            #expect(texts[0].contains("ended 10 sessions; 1 handles"), "\(texts[0])")
+            #expect(texts[0].contains("ended 10 sessions; 1 others"), "\(texts[0])")
             #expect(texts[0].contains("unknown up to when the list is complete"), "\(texts[0])")
             #expect(texts[0].contains("restored state "), "\(texts[0])")
             try await cluster.wait(for: "the data of this node is from a backup", from: "n1")

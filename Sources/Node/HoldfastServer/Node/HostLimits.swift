@@ -40,14 +40,22 @@ struct HostLimits {
 
     /// What `ulimit -v` and `-d` leave. They also count mapped pages that are not resident.
     var bytesWithinOwnLimits: Int {
-        [(RLIMIT_AS, 0), (RLIMIT_DATA, 5)].reduce(.max) { least, kind in
-            var limit = rlimit()
-            guard getrlimit(__rlimit_resource_t(kind.0.rawValue), &limit) == 0,
-                let bytes = Int(exactly: limit.rlim_cur)
-            else { return least }
+        ownLimits.reduce(.max) { least, limit in
             let figures = ProcessStatistics.memoryFigures
-            let unused = figures.count > 5 ? max(0, figures[kind.1] - figures[1]) : 0
-            return min(least, max(0, bytes - unused))
+            let unused = figures.count > 5 ? max(0, figures[limit.figure] - figures[1]) : 0
+            return min(least, max(0, limit.bytes - unused))
+        }
+    }
+
+    /// The least of all limits, regardless of the mappings, and so the same at each start.
+    var nominalBytes: Int { ownLimits.map(\.bytes).reduce(bytes, min) }
+
+    /// Each limit that is set, with the position of what it counts in `memoryFigures`.
+    private var ownLimits: [(bytes: Int, figure: Int)] {
+        [(RLIMIT_AS, 0), (RLIMIT_DATA, 5)].compactMap { resource, figure in
+            var limit = rlimit()
+            guard getrlimit(__rlimit_resource_t(resource.rawValue), &limit) == 0 else { return nil }
+            return Int(exactly: limit.rlim_cur).map { ($0, figure) }
         }
     }
 

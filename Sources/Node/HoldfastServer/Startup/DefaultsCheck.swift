@@ -41,8 +41,16 @@ struct DefaultsCheck {
     }
 
     private var thisStart: String {
-        "\(limit)" + (configuration.isInsecure ? Self.insecureMark : "")
+        "\(nominalLimit)" + (configuration.isInsecure ? Self.insecureMark : "")
     }
+
+    /// Under `ulimit`, the default in force differs from start to start, and this does not.
+    private var nominalLimit: Int {
+        let configured = configuration.limits.memoryBytesMax
+        return configured > 0
+            ? configured : ServerLimits.defaultMemory(of: HostLimits().nominalBytes)
+    }
+
     private var lastLimit: Int? { lastStart.flatMap { Int($0.prefix { $0 != " " }) } }
     private var wasInsecure: Bool { lastStart?.hasSuffix(Self.insecureMark) == true }
 
@@ -53,8 +61,8 @@ struct DefaultsCheck {
     }
 
     /// The memory that a machine reports differs a little from one boot to the next.
-    private func checksMemory(against limit: Int) -> Bool {
-        configuration.limits.memoryBytesMax == 0 && limit < (lastLimit ?? .max) / 8 * 7
+    private var checksMemory: Bool {
+        configuration.limits.memoryBytesMax == 0 && nominalLimit < (lastLimit ?? .max) / 8 * 7
     }
 
     /// Checks the directory of a stopped node, and leaves it as it was.
@@ -64,7 +72,7 @@ struct DefaultsCheck {
     func checkData(_ keys: SealingKeys, isStarting: Bool, progress: @escaping () -> Void)
         throws(StartError)
     {
-        let needsAllGroups = checksMemory(against: limit)
+        let needsAllGroups = checksMemory
         // A skipped command would crash the replay.
         guard checksAccess || needsAllGroups, configuration.skippedCommands.isEmpty else { return }
         var machines: [GroupID: StateMachine] = [:]
@@ -114,7 +122,7 @@ struct DefaultsCheck {
     }
 
     private func checkMemory(_ bytes: Int, against limit: Int) throws(StartError) {
-        guard checksMemory(against: limit), bytes >= limit else { return }
+        guard checksMemory, bytes >= limit else { return }
         throw .reason(
             .configuration(
                 "\(node.name) holds \(bytes >> 20) MiB, and would refuse all logins: without "
