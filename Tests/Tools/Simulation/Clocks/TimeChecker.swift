@@ -11,6 +11,9 @@
 // An "emergency" is a time in which the nodes with right clocks are no majority. If the
 // leader's clocks have stood still, the time that it has lost may be made up at once. So may
 // what a slow leader loses while its successor hears nothing.
+//
+// An open fault: in seed 35255358783531, two of five clocks are 1.5 s ahead, and the time steps
+// forward by a second, which ends timeouts early. Add it to failed-seeds.txt when that is mended.
 
 import Replica
 
