@@ -36,8 +36,7 @@ extension NodeProbe {
         guard await ask("USERS", "LIST") == .array([]),
             case .array(let warnings)? = ReplyFields(await ask("REPORT") ?? .null)["warnings"]
         else { return false }
-        return warnings.contains {
-            ReplyFields($0).text("message")?.hasPrefix("any client that reaches") == true
-        }
+        let messages = warnings.compactMap { ReplyFields($0).text("message")?.utf8 }
+        return messages.contains { $0.starts(with: "any client that reaches".utf8) }
     }
 }

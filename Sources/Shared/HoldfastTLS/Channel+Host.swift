@@ -5,10 +5,10 @@ package import NIOCore
 extension Channel {
     /// Whether both ends are on one machine.
     package var isWithinHost: Bool {
-        guard let remote = remoteAddress?.ipAddress else { return false }
-        // A dual-stack socket shows IPv4 addresses with this prefix.
-        return remote == localAddress?.ipAddress || remote == "::1"
-            || remote.trimmingPrefix("::ffff:").hasPrefix("127.")
+        guard let remote = remoteAddress?.ipAddress?.utf8 else { return false }
+        // A dual-stack socket shows IPv4 addresses with the prefix `::ffff:`.
+        return [localAddress?.ipAddress ?? "", "::1"].contains { remote.elementsEqual($0.utf8) }
+            || ["127.", "::ffff:127."].contains { remote.starts(with: $0.utf8) }
     }
 }
 

@@ -46,7 +46,8 @@ struct ClientInvitation {
     var isUpdate: Bool { previousValue("CLUSTER_ID") == invitation.cluster }
 
     private func previousValue(_ name: String) -> String? {
-        previous?.first { $0.hasPrefix(name + "=") }.map { String($0.dropFirst(name.count + 1)) }
+        previous?.first { $0.utf8.starts(with: "\(name)=".utf8) }
+            .flatMap { String($0.utf8.dropFirst(name.utf8.count + 1)) }
     }
 
     private var options: [String] {
