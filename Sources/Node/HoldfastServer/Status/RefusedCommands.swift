@@ -9,22 +9,22 @@ import RaftCore
 
 struct RefusedCommands: Sendable {
     /// A command is forgotten a day after its last refusal.
-    private static let keptMilliseconds: UInt64 = 86_400_000
+    private static let keptNanoseconds: UInt64 = 86_400 * 1_000_000_000
 
-    private var all: [String: (count: Int, last: Instant)] = [:]
+    private var all: [String: (count: Int, end: Instant)] = [:]
 
     mutating func record(_ command: String, at now: Instant) {
-        all[command] = ((counts(at: now)[command] ?? 0) + 1, now)
+        let count = all[command].map { now < $0.end ? $0.count : 0 } ?? 0
+        all[command] = (count + 1, now.advanced(by: Self.keptNanoseconds))
     }
 
-    func counts(at now: Instant) -> [String: Int] {
-        all.filter { now.milliseconds(since: $1.last) < Self.keptMilliseconds }.mapValues(\.count)
-    }
+    func counts(at now: Instant) -> [String: Int] { all.filter { now < $1.end }.mapValues(\.count) }
 }
 
 extension NodeContext {
     func noteIfCommandIsMissing(_ error: ErrorReply) {
-        guard let command = MissingCommands.command(refusedBy: error) else { return }
-        refusedCommands.withLockedValue { $0.record(command, at: MonotonicClock.now()) }
+        guard error.code == "ERR" else { return }
+        guard let name = MissingCommands.command(refusedBy: error) else { return }
+        refusedCommands.withLockedValue { $0.record(name, at: MonotonicClock.now()) }
     }
 }
