@@ -44,6 +44,11 @@ package struct MembershipView: Sendable {
         }
     }
 
+    /// Returns a member that has joined since the configuration was written.
+    package func member(missingFrom file: ClusterConfiguration) -> NodeConfiguration? {
+        members.compactMap(\.node).first { $0.number > file.node(named: $0.name)?.number ?? 0 }
+    }
+
     /// Asks all nodes that were not asked before.
     private mutating func collectReports(
         _ candidates: [NodeConfiguration],

@@ -108,6 +108,12 @@ def invitations(folder: pathlib.Path, _: bool) -> None:
         old = json.loads(cluster.tool("keys list keys --json"))["active"]
         for step, following in ("new keys", "rotate"), ("rotate keys", "remove"), (f"remove keys {old}", "done"):
             cluster.run(f"holdfast invite node > before && holdfast keys {step} && holdfast invite node > after")
+            if following == "done":
+                files = cluster.run("find m -type f | sort | xargs md5sum")
+                (folder / "n2/identity").rename(folder / "identity")
+                cluster.refuses(join("n2", "after"), 73, "--replace n2")
+                (folder / "identity").rename(folder / "n2/identity")
+                expect(cluster.run("find m -type f | sort | xargs md5sum") == files, "a refusal has left the removed key")
             for name in "n1", "n2", "n3", "n5":
                 cluster.run(join(name, "after"))
                 cluster.processes[name].send_signal(signal.SIGHUP)

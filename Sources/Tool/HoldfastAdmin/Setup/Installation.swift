@@ -37,26 +37,37 @@ package struct Installation {
         let (new, previous) = (path + ".new", path + ".previous")
         try NewCluster.createDirectory(splitPath(path).directory)
         for leftover in [new, previous] { unlink(leftover) }
-        let file = open(new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        defer { close(file) }
-        var code = file < 0 ? errno : writeAll(Array(text.utf8)[...], to: file)
-        if code == 0 {
-            let mode: mode_t = !isSecret ? 0o644 : group == nil ? 0o600 : 0o640
-            let isDone =
-                fchown(file, .max, group ?? .max) == 0 && fchmod(file, mode) == 0
-                && fsync(file) == 0 && (old == nil || link(path, previous) == 0)
-                && rename(new, path) == 0
-            if !isDone { code = errno }
-        }
-        guard code == 0 else {
-            unlink(new)
-            throw NewCluster.cannotCreate(path, String(cString: strerror(code)))
+        let mode: mode_t = !isSecret ? 0o644 : group == nil ? 0o600 : 0o640
+        try Self.create(new, with: text, mode: mode, group: group)
+        guard old == nil || link(path, previous) == 0, rename(new, path) == 0 else {
+            defer { unlink(new) }
+            throw NewCluster.cannotCreate(path)
         }
         written.append((path, old != nil))
     }
 
+    /// Creates and syncs a file that must not exist. `mode` overrides the umask.
+    static func create(_ path: String, with text: String, mode: mode_t, group: UInt32? = nil)
+        throws(SetupError)
+    {
+        let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw NewCluster.cannotCreate(path) }
+        defer { close(file) }
+        guard writeAll(Array(text.utf8)[...], to: file) == 0,
+            fchown(file, .max, group ?? .max) == 0, fchmod(file, mode) == 0, fsync(file) == 0
+        else {
+            defer { unlink(path) }
+            throw NewCluster.cannotCreate(path)
+        }
+    }
+
+    /// Makes `undo` remove a file that the caller is about to write, unless it exists already.
+    mutating func willCreate(_ path: String) {
+        if access(path, F_OK) != 0 { written.append((path, false)) }
+    }
+
     package func undo() {
-        for (path, hadPrevious) in written {
+        for (path, hadPrevious) in written.reversed() {
             _ = hadPrevious ? rename(path + ".previous", path) : unlink(path)
         }
     }

@@ -198,7 +198,8 @@ package struct NewCluster {
         try Self.createDirectory(directory)
         // A directory with the set-group-id bit, such as the package's, belongs to a service.
         let group = FileStatus(directory)?.inheritedGroup
-        try createConfiguration(path)
+        // The file has no secret, and the service's user must read it.
+        try Installation.create(path, with: yaml, mode: 0o644)
         do {
             try KeyFile.create(KeyRing(active: .now), at: keys, for: group)
         } catch {
@@ -216,20 +217,9 @@ package struct NewCluster {
         }
     }
 
-    private func createConfiguration(_ path: String) throws(SetupError) {
-        let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o644)
-        guard file >= 0 else { throw Self.cannotCreate(path, String(cString: strerror(errno))) }
-        defer { close(file) }
-        var code = writeAll(Array(yaml.utf8)[...], to: file)
-        // Overrides the umask: the file has no secret, and the service's user must read it.
-        if code == 0, fchmod(file, 0o644) != 0 || fsync(file) != 0 { code = errno }
-        guard code != 0 else { return }
-        unlink(path)
-        throw Self.cannotCreate(path, String(cString: strerror(code)))
-    }
-
-    static func cannotCreate(_ path: String, _ reason: String) -> SetupError {
-        SetupError(
+    static func cannotCreate(_ path: String, _ reason: String? = nil) -> SetupError {
+        let reason = reason ?? String(cString: strerror(errno))
+        return SetupError(
             .disk(
                 "\(path) cannot be created: \(reason). Run this as a user who may write there "
                     + "(sudo), or name another directory"

@@ -60,7 +60,7 @@ package struct NodeInvitation {
             }
         }
         for (file, text) in zip(configuration.keysFiles, invitation.keys) {
-            if let old = try Installation.text(at: file) { try prepare(file, from: old, to: text) }
+            try prepare(file, for: text, &files)
             try files.write(text, to: file, isSecret: true)
         }
         try files.write(invitation.configuration ?? "", to: path)
@@ -68,7 +68,10 @@ package struct NodeInvitation {
 
     /// Allows only the steps of a change of keys: newer keys come, older ones go, and the active
     /// one advances. Keys that go stay beside the file, as after `holdfast keys remove`.
-    private func prepare(_ file: String, from old: String, to new: String) throws(SetupError) {
+    private func prepare(_ file: String, for new: String, _ files: inout Installation)
+        throws(SetupError)
+    {
+        guard let old = try Installation.text(at: file) else { return }
         let rings = [old, new].compactMap { try? KeyRing(decoding: Array($0.utf8)) }
         let ids = rings.map { $0.ids.map(\.id) }
         guard rings.count == 2, let start = ids[0].firstIndex(of: ids[1][0]),
@@ -80,10 +83,12 @@ package struct NodeInvitation {
                     + "new one, on the node whose keys were changed last"
             )
         }
-        do {
-            for id in ids[0][..<start] { try RemovedKeys(of: file).keep(try rings[0].only(id)) }
-        } catch {
-            throw SetupError(.disk("\(error)"))
+        let removed = RemovedKeys(of: file)
+        for id in ids[0][..<start] {
+            files.willCreate(removed.path(of: id))
+            do { try removed.keep(try rings[0].only(id)) } catch {
+                throw SetupError(.disk("\(error)"))
+            }
         }
     }
 
@@ -100,8 +105,7 @@ package struct NodeInvitation {
             )
         }
         let members = view.members.compactMap(\.node)
-        let newer = members.first { $0.number > configuration.node(named: $0.name)?.number ?? 0 }
-        if let change = newer.map({ "\($0.name) has joined" })
+        if let change = view.member(missingFrom: configuration).map({ "\($0.name) has joined" })
             ?? (view.isRemoved(node.id) ? "\(node.name) was removed" : nil)
         {
             throw Self.refusal(

@@ -104,9 +104,7 @@ struct InviteNode: AsyncParsableCommand {
         guard !view.members.isEmpty else {
             fail(.unavailable("nothing was done: no member answers\(view.causes)"))
         }
-        if let other = view.members.compactMap(\.node).first(where: {
-            $0.number > cluster.node(named: $0.name)?.number ?? 0
-        }) {
+        if let other = view.member(missingFrom: cluster) {
             fail(
                 .configuration(
                     "this machine's configuration lacks the member \(other.name): run this on that "
