@@ -9,7 +9,6 @@
 
 import ClusterConfig
 import Logging
-import NIOConcurrencyHelpers
 import NIOCore
 import NodeCore
 import NodeStorage
@@ -25,7 +24,7 @@ struct DiskScrub {
 
     /// Lets a node catch up after its start, and a full disk be mended after a failed round.
     private static let shortPause = Duration.seconds(600)
-    /// Lets the followers get the entries that their leader is about to drop.
+    /// Far above the lag of a healthy follower.
     private static let followerTime = Duration.seconds(60)
     /// Far above the time for a group's snapshot, and for the scrub of a journal.
     private static let stepTimeout = Duration.seconds(3_600)
@@ -40,7 +39,7 @@ struct DiskScrub {
                 try await runRound()
                 context.logger.info("erased data has left the disk")
                 pause = interval
-            } catch is Stalled {
+            } catch is Stalled where !Task.isCancelled {
                 context.logger.warning(
                     "erased data is still on the disk: check its free space. The node will retry"
                 )
@@ -62,6 +61,7 @@ struct DiskScrub {
             marks[group] = index
             try await wait(for: group, toReach: index) { $0.raft.snapshot.position.index >= index }
         }
+        // Lets the followers get the entries that their leader is about to drop.
         try await Task.sleep(for: min(interval / 10, Self.followerTime))
         for (group, index) in marks {
             try await wait(for: group, toReach: index) { replica in
@@ -71,12 +71,7 @@ struct DiskScrub {
         }
         context.disk.startScrubbing()
         try await wait { !context.disk.isScrubbing }
-        let areRemoved = NIOLockedValueBox<Bool?>(nil)
-        context.snapshots.removeSnapshots(before: marks) { result in
-            areRemoved.withLockedValue { $0 = result }
-        }
-        try await wait { areRemoved.withLockedValue { $0 != nil } }
-        guard areRemoved.withLockedValue({ $0 == true }) else { throw Stalled() }
+        guard await context.snapshots.removeSnapshots(before: marks) else { throw Stalled() }
     }
 
     /// Runs `body` on the group's reactor. Returns `nil` while the node drops the group.
@@ -85,9 +80,8 @@ struct DiskScrub {
         _ body: @escaping @Sendable (inout Replica) -> Result
     ) async throws -> Result? {
         let first = reactors[0]
-        let reactor = reactors[
-            try await first.loop.submit { first.core.directory[id].reactor }.get()
-        ]
+        let index = try await first.loop.submit { first.core.directory[id].reactor }.get()
+        let reactor = reactors[index]
         return try await reactor.loop.submit {
             let group = reactor.core[id]
             guard !group.isDropping else { return nil }
@@ -109,6 +103,7 @@ struct DiskScrub {
         let end = ContinuousClock.now + Self.stepTimeout
         while try await !isDone() {
             guard .now < end else { throw Stalled() }
+            // A round is rare and not urgent, so the reactors and the disk send no signal for it.
             try await Task.sleep(for: .milliseconds(100))
         }
     }

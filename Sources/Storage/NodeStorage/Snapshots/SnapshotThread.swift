@@ -362,14 +362,14 @@ package final class SnapshotThread: @unchecked Sendable {
         }
     }
 
-    /// Removes the snapshots that the log no longer continues, and reports whether that worked.
-    package func removeSnapshots(
-        before indexes: [GroupID: LogIndex],
-        then done: @escaping @Sendable (Bool) -> Void
-    ) {
+    /// Removes the snapshots that the log no longer continues. Returns whether that worked.
+    package func removeSnapshots(before ends: [GroupID: LogIndex]) async -> Bool {
+        // Unlike a continuation, a stream lets a stopping node leave a disk that hangs.
+        let (results, result) = AsyncStream.makeStream(of: Bool.self)
         perform {
-            done(indexes.allSatisfy { (try? self.files.removeAll(of: $0, before: $1)) != nil })
+            result.yield(ends.allSatisfy { (try? self.files.removeAll(of: $0, before: $1)) != nil })
         }
+        return await results.first { _ in true } ?? false
     }
 
     private func isWriting(_ group: GroupID) -> Bool {
