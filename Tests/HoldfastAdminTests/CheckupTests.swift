@@ -158,6 +158,11 @@ struct CheckupTests {
                 == "memory"
         )
         #expect(try checks { $0.stored?.settings.rules = [rule] } == "rules")
+        // Without the option, the rule would keep its time.
+        var forgetful = try facts()
+        forgetful.stored?.settings.rules = [rule]
+        let remedy = findings(forgetful).first?.step.command(on: .systemd, options: "")
+        #expect(remedy?.hasSuffix(" --remember 5m") == true)
         #expect(try checks { $0.stored?.partial = ["policy 'a'"] } == "settings")
         #expect(try checks { $0.configurations["n2"]?.texts["scripts"] = "off" } == "settings")
         #expect(try checks { $0.configurations["n2"]?.texts["reactors"] = "8" } == "")

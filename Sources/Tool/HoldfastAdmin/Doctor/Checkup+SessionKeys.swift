@@ -53,16 +53,13 @@ extension Checkup {
             )
         }
         for rule in stored.settings.rules where rule.forgetsSoon {
+            let place = "\(rule.prefix.shellWord) --database \(rule.database)"
             add(
                 .rules,
                 "The \(rule.title) forgets a logout after \(rule.rememberSeconds) s, so a slow "
                     + "request can undo it",
                 "Let it outlast your slowest request",
-                .tool(
-                    "session-keys add \(rule.prefix.shellWord) --database \(rule.database)"
-                        + (rule.exceptSuffix.isEmpty
-                            ? "" : " --except-suffix \(rule.exceptSuffix.shellWord)")
-                )
+                .tool("session-keys add \(place) --remember 5m")
             )
         }
         for title in stored.partial.sorted() {
