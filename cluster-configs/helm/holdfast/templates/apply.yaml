@@ -14,7 +14,8 @@ kind: ConfigMap
 metadata: {{- include "holdfast.metadata" (list . "-settings") | nindent 2 }}
 data:
   {{- /* Helm reads 'off' as a Boolean. */}}
-  settings.yaml: | {{- regexReplaceAll "(?m)^( +(ip|agent)): false$" (toYaml $settings) "${1}: off" | nindent 4 }}
+  {{- $keys := "ip|agent|idle|ttl|touch|rotate|refresh|grace|remember|proof|max-evict|max-reject" }}
+  settings.yaml: | {{- regexReplaceAll (printf "(?m)^( +(%s)): false$" $keys) (toYaml $settings) "${1}: off" | nindent 4 }}
 ---
 apiVersion: batch/v1
 kind: Job
