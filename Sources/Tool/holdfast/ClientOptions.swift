@@ -128,8 +128,7 @@ extension HoldfastError {
         case .refused where refusal?.isAboutLogin == true:
             return refusal == .loginRequired
                 ? "\(effect): the cluster needs a login. Pass --user and --password-file, or run "
-                    + "this "
-                    + "on a node, as a user who can read this cluster's keys"
+                    + "this on a node, as a user who can read this cluster's keys"
                 : "\(message) (\(effect); check --user and the password, or the keys)"
         case .refused, .invalidArgument: return message
         case .deadlineExceeded:

@@ -106,9 +106,8 @@ package struct NodeOptions: Sendable {
         throw .reason(
             .configuration(
                 "\(node.name) is not only on loopback, and \(path) does not demand TLS: the "
-                    + "network "
-                    + "could read all session ids, and act as a node. Set 'transport: {peers: tls, "
-                    + "clients: tls}', in a running cluster by the steps in "
+                    + "network could read all session ids, and act as a node. Set 'transport: "
+                    + "{peers: tls, clients: tls}', in a running cluster by the steps in "
                     + "docs/operations/certificates.md; or accept that with --insecure"
             )
         )

@@ -121,9 +121,8 @@ package struct Salvage {
         return .reason(
             .damage(
                 "\(directories.joined(separator: " with ")) is incomplete: groups \(numbers) are "
-                    + "on other nodes, "
-                    + "or its node was repairing them from other nodes. Add the data of another "
-                    + "node with a further --from."
+                    + "on other nodes, or its node was repairing them from other nodes. Add the "
+                    + "data of another node with a further --from."
             )
         )
     }

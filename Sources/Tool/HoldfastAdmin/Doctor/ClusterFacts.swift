@@ -67,9 +67,8 @@ extension ClusterFacts {
                         otherKeys: otherKeys
                     )
                     // Of database 0, each node shows only the groups that it leads.
-                    let connections = cluster.nodes.prefix(database == 0 ? .max : 1).map(
-                        cluster.connect
-                    )
+                    let asked = cluster.nodes.prefix(database == 0 ? .max : 1)
+                    let connections = asked.map(cluster.connect)
                     defer { for connection in connections { connection.close() } }
                     for connection in connections {
                         try await sample.scan(connection, as: app.name)

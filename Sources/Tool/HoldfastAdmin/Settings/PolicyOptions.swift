@@ -102,12 +102,6 @@ package struct PolicyOptions: ParsableArguments {
     package func setting(changing old: Policy) throws -> PolicySetting {
         var policy = old
         let preset = preset?.policy(old.name)
-        func set(_ path: WritableKeyPath<Policy, Duration?>, _ option: OrOff<Seconds>?) {
-            policy[keyPath: path] =
-                if let option { option.value?.duration } else {
-                    preset?[keyPath: path] ?? old[keyPath: path]
-                }
-        }
         let times:
             [(key: String, path: WritableKeyPath<Policy, Duration?>, option: OrOff<Seconds>?)] = [
                 ("idle", \.idle, idle), ("ttl", \.lifetime, ttl), ("touch", \.touchEvery, touch),
@@ -115,7 +109,10 @@ package struct PolicyOptions: ParsableArguments {
                 ("grace", \.grace, grace), ("remember", \.remember, remember),
                 ("proof", \.proofEvery, proof),
             ]
-        for time in times { set(time.path, time.option) }
+        for (_, path, option) in times {
+            let unnamed = preset?[keyPath: path] ?? old[keyPath: path]
+            policy[keyPath: path] = option == nil ? unnamed : option?.value?.duration
+        }
         // As for a session, 0 means no idle timeout.
         if policy.idle == .zero { policy.idle = nil }
         // The cluster lists an unset one as 0.

@@ -57,10 +57,8 @@ package struct PolicySetting: Setting {
         if isIdleTimeoutVoid, !namesLifetime, policy.idle != old?.policy.idle {
             throw .refused(
                 "\(title): sessions would end \((policy.lifetime ?? Self.usualLifetime).words) "
-                    + "after "
-                    + "their login, before 'idle' can apply. Also name 'ttl', such as 365d; or "
-                    + "'off' if "
-                    + "each login names its own"
+                    + "after their login, before 'idle' can apply. Also name 'ttl', such as 365d; "
+                    + "or 'off' if each login names its own"
             )
         }
         // What a login gets if neither it nor its policy names a time.

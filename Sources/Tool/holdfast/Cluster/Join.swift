@@ -160,8 +160,7 @@ struct Join: AsyncParsableCommand {
             throw SetupError(
                 .unavailable(
                     "port 6379 is in use. Stop the Redis there, or write 'OPTIONS=--listen 6380' "
-                        + "to "
-                        + "/etc/holdfast/proxy.env"
+                        + "to /etc/holdfast/proxy.env"
                 )
             )
         }

@@ -96,8 +96,7 @@ struct ProxyCommand: AsyncParsableCommand {
             fail(
                 .usage(
                     "the proxy can read no configuration: pass --node and --ca, or set this "
-                        + "machine "
-                        + "up with 'holdfast invite proxy' and 'holdfast join'"
+                        + "machine up with 'holdfast invite proxy' and 'holdfast join'"
                 )
             )
         }

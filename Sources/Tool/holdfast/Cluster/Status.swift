@@ -33,8 +33,7 @@ struct Status: AsyncParsableCommand {
         }) {
             reportError(
                 "warning: without zone \(zone), \(groups.count) of \(status.groupCount) groups "
-                    + "have no "
-                    + "majority; with 'replicas', 'holdfast rebalance' spreads them"
+                    + "have no majority; with 'replicas', 'holdfast rebalance' spreads them"
             )
         }
         for text in status.warnings where !json { reportError("warning: \(text)") }

@@ -250,6 +250,5 @@ func exitAtSignal(saying text: String) async -> Task<Void, Never> {
 
 func passwordInURL(option: String) -> String {
     "every user of this machine can read a password in the URL, in the list of processes. Leave "
-        + "only "
-        + "the user's name there, and pass \(option) FILE"
+        + "only the user's name there, and pass \(option) FILE"
 }
