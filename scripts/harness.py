@@ -117,6 +117,8 @@ class Nodes:
         self.config, self.data, self.logs = (self.work / name for name in ("cluster.yaml", "data-dir", "logs"))
         # The nodes that should be running.
         self.children: dict[str, subprocess.Popen[bytes]] = {}
+        # The tool refuses a password file that other users can reach.
+        self.work.mkdir(mode=0o700, parents=True, exist_ok=True)
         for folder in self.data, self.logs:
             folder.mkdir(parents=True, exist_ok=True)
         self.config.write_text(text)

@@ -12,6 +12,7 @@ struct SettingsPlanTests {
     private func file(_ text: String) throws -> SettingsFile {
         let folder = FileManager.default.temporaryDirectory.appending(path: "settings-\(UUID())")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: folder.path)
         defer { try? FileManager.default.removeItem(at: folder) }
         try Data("a long password".utf8).write(to: folder.appending(path: "p"))
         try Data(text.utf8).write(to: folder.appending(path: "file"))

@@ -22,7 +22,36 @@ struct FileTextTests {
         defer { close(ends[0]) }
         write(ends[1], "\u{feff}pw \r\n", 8)
         close(ends[1])
-        #expect(try FileText.password("/dev/fd/\(ends[0])") == "pw")
+        #expect(try FileText.privatePassword("/dev/fd/\(ends[0])") == "pw")
+    }
+
+    @Test(
+        "a password is refused if the file and its directory let all users read it",
+        arguments: [
+            (0o755, 0o644, false), (0o711, 0o604, false), (0o755, 0o640, true),
+            (0o750, 0o644, true),
+        ] as [(mode_t, mode_t, Bool)]
+    )
+    func privacy(directoryMode: mode_t, fileMode: mode_t, isAccepted: Bool) throws {
+        // Not in $TMPDIR, which may be private.
+        let directory = "/tmp/text-\(UUID())"
+        let (file, link) = (directory + "/inner/password", directory + ".link")
+        try FileManager.default.createDirectory(
+            atPath: directory + "/inner",
+            withIntermediateDirectories: true
+        )
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        try "pw".write(toFile: file, atomically: false, encoding: .utf8)
+        try #require(symlink(file, link) == 0)
+        defer { unlink(link) }
+        for (path, mode) in [
+            (directory, directoryMode), (directory + "/inner", 0o755), (file, fileMode),
+        ] {
+            try #require(chmod(path, mode) == 0)
+        }
+        for path in [file, link] {
+            #expect((try? FileText.privatePassword(path)) == (isAccepted ? "pw" : nil), "\(path)")
+        }
     }
 
     @Test("an endless device, a directory and a missing file are refused with the reason")

@@ -43,6 +43,22 @@ package enum FileText {
         try read(path, bytesMax: 4_096).trimmedLines[0]
     }
 
+    /// Like `password`, but refuses a file that all users can reach and read. A read-only mount is
+    /// exempt: that is how a container gets its secrets, with mode 0444 or 0644.
+    package static func privatePassword(_ path: String) throws(ReadError) -> String {
+        let password = try password(path)
+        var name = URL(filePath: path).resolvingSymlinksInPath().path
+        var (status, mount) = (stat(), statvfs())
+        guard stat(name, &status) == 0, status.st_mode & (S_IFMT | S_IROTH) == S_IFREG | S_IROTH,
+            statvfs(name, &mount) == 0, mount.f_flag & .init(ST_RDONLY) == 0
+        else { return password }
+        while case let directory = splitPath(name).directory, stat(directory, &status) == 0 {
+            if status.st_mode & S_IXOTH == 0 { return password }
+            name = String(decoding: directory.utf8.dropLast(), as: UTF8.self)
+        }
+        throw ReadError(reason: "all users of this machine can read it. Run 'chmod o-r' on it")
+    }
+
     /// Returns the lines of a file in /proc or /sys; none if it cannot be read.
     package static func systemLines(_ path: String) -> [Substring] {
         String(decoding: (try? bytes(path, bytesMax: 64 * 1024)) ?? [], as: UTF8.self)

@@ -241,13 +241,13 @@ extension NodeAddress: ExpressibleByArgument {
     public init?(argument: String) { self.init(argument) }
 }
 
-/// Returns the first line of a file. Ends the process if it cannot be read or is empty.
+/// Returns the first line of a file. Ends the process if it is unreadable, public or empty.
 func readPassword(_ path: String) -> String {
     do {
-        let password = try FileText.password(path)
+        let password = try FileText.privatePassword(path)
         guard password.isEmpty else { return password }
         fail(.usage("\(path) has no password: its first line is empty"))
     } catch {
-        fail(.usage("\(path) cannot be read: \(error.reason)"))
+        fail(.usage("\(path) cannot be used: \(error.reason)"))
     }
 }

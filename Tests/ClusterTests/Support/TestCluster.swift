@@ -45,7 +45,8 @@ final class TestCluster {
         directory = NSTemporaryDirectory() + "holdfast-cluster-\(UUID().uuidString)"
         try FileManager.default.createDirectory(
             atPath: directory,
-            withIntermediateDirectories: true
+            withIntermediateDirectories: true,
+            attributes: [.posixPermissions: 0o700]
         )
         let ports = try Self.freePorts((nodeCount + spareCount) * 5)
         self.ports = ports.map { UInt16($0) }

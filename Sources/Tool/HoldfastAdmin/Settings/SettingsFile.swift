@@ -110,12 +110,9 @@ package struct SettingsFile: Sendable {
         }
         guard let file else { return user }
         do {
-            user.password = try FileText.password(file)
+            user.password = try FileText.privatePassword(file)
         } catch {
-            throw values.error(
-                "password-file",
-                "names \(file), which cannot be read: \(error.reason)"
-            )
+            throw values.error("password-file", "cannot be used: \(file): \(error.reason)")
         }
         guard user.password?.utf8.count ?? 0 >= UserSetting.passwordBytesMin else {
             throw values.error(

@@ -171,8 +171,8 @@ private struct ProxyFiles: Sendable {
     func read() throws(ProbeError) -> ProxyAccess {
         var login = login
         if let passwordFile {
-            let password = (try? FileText.password(passwordFile)) ?? ""
-            guard !password.isEmpty else { throw ProbeError("\(passwordFile) has no password") }
+            let password = (try? FileText.privatePassword(passwordFile)) ?? ""
+            if password.isEmpty { throw ProbeError("\(passwordFile) is public or has no password") }
             login?.password = password
         }
         var encryption = Encryption(

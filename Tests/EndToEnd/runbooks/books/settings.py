@@ -18,6 +18,7 @@ def example(cluster: Cluster, dry_run: str, apply: str, export: str) -> None:
     shutil.copy(ROOT / "docs/examples/settings.yaml", cluster.folder / "FILE")
     for user in ("admin", "blog-web"):
         cluster.run(f"openssl rand -hex 32 > {user}.password")
+        (cluster.folder / f"{user}.password").chmod(0o600)
     expect([changes(line) for line in (dry_run, apply, apply)] == [True, True, False], "only the first real run changes anything")
     cluster.run(export)
     expect("blog-web" in (cluster.folder / "FILE").read_text() and not changes(apply), "the printed file matches the cluster")
