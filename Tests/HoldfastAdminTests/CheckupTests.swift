@@ -162,7 +162,7 @@ struct CheckupTests {
         var forgetful = try facts()
         forgetful.stored?.settings.rules = [rule]
         let remedy = findings(forgetful).first?.step.command(on: .systemd, options: "")
-        #expect(remedy?.hasSuffix(" --remember 5m") == true)
+        #expect(remedy?.hasSuffix(" --remember 1d") == true)
         #expect(try checks { $0.stored?.partial = ["policy 'a'"] } == "settings")
         #expect(try checks { $0.configurations["n2"]?.texts["scripts"] = "off" } == "settings")
         #expect(try checks { $0.configurations["n2"]?.texts["reactors"] = "8" } == "")

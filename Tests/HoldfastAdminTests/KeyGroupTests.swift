@@ -115,7 +115,7 @@ struct KeyGroupTests {
     func presets() throws {
         let page = try String(contentsOf: .checkout("docs/guides/middlewares.md"), encoding: .utf8)
         let rules = page.matches(of: /session-keys add (\S+) (\S+)/)
-        #expect(rules.count > 10)
+        #expect(!rules.isEmpty)
         for rule in rules {
             #expect(rule.1 == "--preset" && SessionKeyPreset(argument: String(rule.2)) != nil)
         }

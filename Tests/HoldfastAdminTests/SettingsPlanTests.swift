@@ -62,7 +62,7 @@ struct SettingsPlanTests {
         )
         expect(plan("policies: {a: {ttl: 6m, idle: 30m}}", over: old), "ttl: 90 days -> 6 minutes$")
         let rule = "session-keys: [{prefix: a, remember: 1M}]"
-        expect(plan(rule, over: "session-keys: [{prefix: a}]"), "^refused .*from 5 minutes")
+        expect(plan(rule, over: "session-keys: [{prefix: a}]"), "^refused .*from 1 day")
         expect(plan(rule), warning, "^add rule")
     }
 
@@ -107,8 +107,8 @@ struct SettingsPlanTests {
                 "session-keys: [{prefix: a}]", "session-keys: [{prefix: a, except-suffix: b}]",
                 "end in 'b'"
             ),
-            ("session-keys: [{preset: phpredis}]", "{}", "use_strict_mode"),
-            ("session-keys: [{prefix: 'PHPREDIS_SESSION:'}]", "{}", "use_strict_mode"),
+            ("session-keys: [{preset: mediawiki}]", "{}", "wgDBname"),
+            ("session-keys: [{prefix: 'wiki:MWSession:'}]", "{}", "wgDBname"),
             ("session-keys: [{prefix: a}]", "apps: {b: {databases: [1]}}", "application 'default'"),
             (
                 "apps: {b: {databases: [1]}}", "session-keys: [{prefix: a, database: 1}]",

@@ -8,15 +8,15 @@ import Testing
 
 @Suite("The parts of history")
 struct HistoryPartTests {
-    /// Returns what each group keeps of its marks, if all together may keep 1,200 bytes.
-    private func kept(_ marks: [Int]) -> [Int] {
-        let groups = marks.map { bytes in
+    /// Returns what each group keeps of its events, if all together may keep 1,200 bytes.
+    private func kept(_ events: [Int]) -> [Int] {
+        let groups = events.map { bytes in
             var history = HistoryBytes()
-            history.marks = bytes
+            history.events = bytes
             return history
         }
         let whole = HistoryBytes(keptIn: 16 * 1_200)
-        return marks.indices.map { min(marks[$0], whole.part(ofGroup: $0, among: groups).marks) }
+        return events.indices.map { min(events[$0], whole.part(ofGroup: $0, among: groups).events) }
     }
 
     @Test(
@@ -27,8 +27,8 @@ struct HistoryPartTests {
             ([900, 700, 320, 40], [420, 420, 320, 40]),
         ]
     )
-    func parts(marks: [Int], expected: [Int]) {
-        #expect(kept(marks) == expected)
+    func parts(events: [Int], expected: [Int]) {
+        #expect(kept(events) == expected)
         #expect(kept(expected) == expected, "a second cut takes no more")
     }
 }

@@ -5,8 +5,9 @@ import HoldfastWire
 import Keyspace
 import RaftCore
 import Replica
-import StateMachine
 import Testing
+
+@testable import StateMachine
 
 @Suite("Cluster level")
 struct LevelTests {
@@ -118,6 +119,35 @@ struct LevelTests {
         }
         #expect(group[leader].raft.log.last == last)
         #expect(group.write(store("a"), at: leader) == .reply(.ok))
+    }
+
+    @Test("an owner, and a save that names a mark, need the latest level")
+    func newCalls() throws {
+        var (group, leader) = Self.group()
+        var save = try #require(Call(["SET", "a", "v"].map(bytes)))
+        save.seenMark = .zero
+        let attach = try #require(Call(["KEY.ATTACH", "a", "ann", "", "", ""].map(bytes)))
+        var transaction = Transaction()
+        try transaction.add(attach)
+        for command in [.call(save), .call(attach), .transaction(transaction)] as [Command] {
+            let id = ForwardID(sender: 1, number: 1, oldest: 1, lane: 0)
+            let token = group.submit(.write(.forwarded(command, id)), at: leader)
+            group.settle()
+            if case .levelTooLow(needed: .latest)? = group.answers[token]?.answer { continue }
+            Issue.record("\(command) was not refused")
+        }
+    }
+
+    @Test("an application's logout is logged without its databases until the latest level")
+    func logoutOfApplication() {
+        var (group, leader) = Self.group()
+        var revoke = RevokeSubject(subject: bytes("ann"))
+        revoke.databases = DatabaseSet([3])
+        let id = ForwardID(sender: 1, number: 1, oldest: 1, lane: 0)
+        for command in [.revokeAll(revoke), .forwarded(.revokeAll(revoke), id)] as [Command] {
+            #expect(command.level == .latest)
+            #expect(group.write(command, at: leader) == .revoked(0))
+        }
     }
 
     @Test("the level only rises if every member has a link and supports it")

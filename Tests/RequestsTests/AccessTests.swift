@@ -41,7 +41,7 @@ struct AccessTests {
         HOLDFAST USERS MATCH a verifier,HOLDFAST POLICY PREVIEW a,\
         HOLDFAST LOG a-level,HOLDFAST LOGIN a IDLE 1,HOLDFAST HANDOVER id handle,\
         HOLDFAST ADOPT handle a 1,HOLDFAST ALIVE handle,HOLDFAST TOUCH handle,HOLDFAST GENUINE id,\
-        HOLDFAST AS 1 SESSION GET id
+        HOLDFAST AS 1 SESSION GET id,HOLDFAST AT 1 SESSION LIST a
         """.split(separator: ",").map(String.init)
 
     /// These need signatures or binary arguments, and so get the operation of another write.

@@ -14,6 +14,7 @@ struct OptionsTests {
         "validate CONFIRMED": "the node confirms", "refresh CONFIRMED": "the node confirms",
         "refresh KEY": "only for /auth/refresh", "refresh ISSUED": "only for /auth/token",
         "bind": "only for /auth/bind", "events SLOT": "only between nodes",
+        "attach": "the API has no keys", "key": "the API has no keys",
     ]
 
     private let commands = CommandTable.all.filter { $0.name == "session" }.flatMap(\.leaves)
@@ -45,7 +46,10 @@ struct OptionsTests {
 
     @Test("each command that takes a client's address also takes its agent and place")
     func client() {
-        let options = commands.map { Set(Self.options(in: $0.row.syntax.arguments)) }.filter {
+        // A key has no places.
+        let options = commands.filter { $0.name != "attach" }.map {
+            Set(Self.options(in: $0.row.syntax.arguments))
+        }.filter {
             $0.contains("IP")
         }
         #expect(options.count >= 4)

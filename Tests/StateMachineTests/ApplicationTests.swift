@@ -49,7 +49,7 @@ struct ApplicationTests {
         forget.application = shop
         #expect(machine.apply(.forget(forget)) == .revoked(2))
         #expect((1...4).map { machine.status($0) } == [.valid, .valid, .revoked, .revoked])
-        #expect(machine.history(of: bytes("alice"), in: shop, limit: 9).isEmpty)
+        #expect(machine.history(of: bytes("alice"), in: forget.scope, limit: 9).isEmpty)
         #expect(machine.history(of: bytes("alice"), limit: 9).map(\.ip.count) == [9, 9])
         let own = try #require(
             machine.eventBatch(

@@ -8,52 +8,6 @@ import Testing
 @testable import Keyspace
 @testable import StateMachine
 
-/// Parses a command, or those of a transaction with ` & ` between them.
-private func command(_ line: Substring, in database: UInt8 = 0) throws -> Command {
-    var transaction = Transaction()
-    for part in line.split(separator: " & ") {
-        var call = try #require(Call(bytes(String(part)).split(separator: 0x20)))
-        call.database = database
-        try transaction.add(call)
-    }
-    return transaction.calls.count == 1 ? .call(transaction.calls[0]) : .transaction(transaction)
-}
-
-extension StateMachine {
-    fileprivate static var latest: StateMachine {
-        var machine = fresh()
-        _ = machine.apply(.raiseLevel(.latest))
-        return machine
-    }
-
-    @discardableResult
-    fileprivate mutating func addRule(_ prefix: String, in database: UInt8 = 0, seed: UInt64 = 1)
-        -> Bool
-    {
-        var rule = SessionKeyRule(prefix: Array(prefix.utf8))
-        (rule.database, rule.exemptSuffix, rule.remember) = (
-            database, Array("!".utf8), Milliseconds(100)
-        )
-        return apply(.sessionKeys(.add(rule, seed: HashSeed(low: seed, high: 2)))) == .reply(.ok)
-    }
-
-    fileprivate mutating func run(_ lines: String, in database: UInt8 = 0) throws {
-        for line in lines.split(separator: "; ") { _ = apply(try command(line, in: database)) }
-    }
-
-    fileprivate mutating func fill(_ prefix: String, _ count: Int) throws {
-        try run("MSET" + (0..<count).map { " \(prefix)\($0) v" }.joined())
-    }
-
-    fileprivate func has(_ name: String, in database: UInt8 = 0) -> Bool {
-        keyspace.find(DatabaseKey(bytes(name), in: database)) != nil
-    }
-
-    fileprivate var allEvents: [SessionEvent] {
-        events(after: nil, limit: 1_000, includesAdminEvents: true) ?? []
-    }
-}
-
 @Suite("Session keys")
 struct SessionKeyTests {
     private var machine = StateMachine.latest
@@ -72,7 +26,7 @@ struct SessionKeyTests {
     mutating func deletions(lines: String) throws {
         try machine.run("SET s:a v; \(lines)")
         machine.publications = []
-        let late = machine.apply(try command("HSETNX s:a f v & EXPIRE s:a 9 & PUBLISH c s:a"))
+        let late = machine.apply(try keyCommand("HSETNX s:a f v & EXPIRE s:a 9 & PUBLISH c s:a"))
         #expect(late == .reply(.array([.integer(1), .integer(1), .integer(0)])))
         #expect(!machine.has("s:a") && machine.publications?.map(\.channel) == [bytes("c")])
         let events = machine.allEvents
@@ -113,7 +67,7 @@ struct SessionKeyTests {
                     names[random.below(names.count)]
                 }
             }
-            var next = try command(parts.joined(separator: " & ")[...])
+            var next = try keyCommand(parts.joined(separator: " & ")[...])
             let before = plain
             var replies: [RESPValue] = []
             var claimed: Set<ArraySlice<UInt8>?> = []
@@ -208,11 +162,21 @@ struct SessionKeyTests {
     @Test("an import is refused a marked key, also if it has deleted that itself")
     mutating func imports() throws {
         try machine.run("SET s:a v; FLUSHDB; IMPORT.BEGIN")
-        let outcome = machine.apply(try command("IMPORT.COPY s:a string -1 0 1 absent n v"))
-        #expect("\(outcome)".contains("just deleted") && !machine.has("s:a"))
+        let outcome = machine.apply(try keyCommand("IMPORT.COPY s:a string -1 0 1 absent n v"))
+        #expect("\(outcome)".contains("deleted here") && !machine.has("s:a"))
         try machine.run("IMPORT.COPY s:b string -1 0 1 absent n v; IMPORT.DROP s:b copy")
-        let late = machine.apply(try command("IMPORT.COPY s:b string -1 0 1 dropped n v"))
-        #expect("\(late)".contains("just deleted") && !machine.has("s:b"))
+        let late = machine.apply(try keyCommand("IMPORT.COPY s:b string -1 0 1 dropped n v"))
+        #expect("\(late)".contains("deleted here") && !machine.has("s:b"))
+    }
+
+    @Test("a trim that an earlier release has logged still removes the oldest marks")
+    mutating func oldTrim() throws {
+        try machine.run("MSET s:a v s:b v; DEL s:a; DEL s:b")
+        var trim = Trim()
+        trim.markBytes = MarkQueue.markBytes
+        _ = machine.apply(.trim(trim))
+        try machine.run("MSET s:a v s:b v")
+        #expect(machine.has("s:a") && !machine.has("s:b"))
     }
 
     @Test("a new rule counts the keys that exist, while they change")
@@ -244,7 +208,7 @@ struct SessionKeyTests {
     @Test("deleting many keys frees memory, and is charged for")
     mutating func price() throws {
         try machine.fill("s:", 8_000)
-        let delete = try command(("DEL" + (0..<8_000).map { " s:\($0)" }.joined())[...])
+        let delete = try keyCommand(("DEL" + (0..<8_000).map { " s:\($0)" }.joined())[...])
         let before = machine
         _ = machine.apply(delete)
         #expect(machine.keyspace.memoryBytes < before.keyspace.memoryBytes)

@@ -11,6 +11,3 @@ apps:
 users:
   admin: {role: operator, password-file: admin.password}
   blog-web: {role: app, app: blog, password-file: blog-web.password}
-
-session-keys:
-  - {preset: django, database: 1}

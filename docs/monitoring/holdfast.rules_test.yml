@@ -165,7 +165,6 @@ tests:
       - {series: 'holdfast_storage_fault{fault="snapshots", instance="n1"}', values: '1x30'}
       - {series: 'holdfast_unfit{cause="stalls", instance="n1"}', values: '1x30'}
       - {series: 'holdfast_clock_error_seconds{instance="n1"}', values: '60x30'}
-      - {series: 'holdfast_session_events_total{event="mark-evicted", instance="n1"}', values: '0+5x30'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25m
@@ -193,7 +192,6 @@ tests:
           - {labels: '{alertname="HoldfastSlowDisk"}', value: 1}
           - {labels: '{alertname="HoldfastReplicaRepairs"}', value: 1}
           - {labels: '{alertname="HoldfastStartTakesLong"}', value: 1}
-          - {labels: '{alertname="HoldfastLogoutsForgotten"}', value: 1}
 
   - name: an upgrade is reported if a group is not finalized after two days
     interval: 1m

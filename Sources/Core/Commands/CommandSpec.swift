@@ -64,6 +64,8 @@ package struct CommandRow: Sendable {
         package static var goesAlone: Traits { Traits(rawValue: 32) }
         /// It finds or ends sessions, and reveals no id or field: the role `support` may send it.
         package static var servesSupport: Traits { Traits(rawValue: 64) }
+        /// It also concerns attached keys, which any group may have (`SubjectPlan`).
+        package static var asksAllGroups: Traits { Traits(rawValue: 128) }
     }
 
     package private(set) var traits: Traits = []

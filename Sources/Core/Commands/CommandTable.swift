@@ -28,7 +28,7 @@ package enum CommandTable {
         ]
         + [
             create, validate, renew, rotate, refresh, revoke, list, fields, subjectFields, lock,
-            deviceKey, bind, alive, sessionEvents, traces,
+            deviceKey, bind, alive, sessionEvents, traces, attach,
         ]
         .joined()
 
@@ -77,7 +77,7 @@ package enum CommandTable {
         ]
         + [
             members, backup, policies, sessionKeys, upgrade, users, allEvents, guestSteps,
-            aliveSteps, genuine, recentEvents, pinned, applications, scoped,
+            aliveSteps, genuine, recentEvents, pinned, applications, scoped, subjectSteps,
         ]
         .joined()
 

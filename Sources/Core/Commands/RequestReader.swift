@@ -8,6 +8,7 @@
 
 import Bytes
 package import HoldfastWire
+import Keyspace
 package import StateMachine
 
 /// Parses requests. It is a class, so that the closure that parses a command does not copy it.
@@ -93,7 +94,12 @@ package final class RequestReader: Sendable {
         guard let parser = command.row.parser else { throw .arity(command.name) }
         try command.row.tariff.check(frame)
         do throws(ErrorReply) {
-            return try parser(self)(frame)
+            let operation = try parser(self)(frame)
+            guard command.usesKeys, var call = operation.call, let home = scope.homeSlot else {
+                return operation
+            }
+            call.database = scope.database
+            return .keyed(.pinned(to: home, Action(call)))
         } catch  where error == .malformedID {
             // Such a session cannot exist, so reply "not found" without asking a group.
             guard let reply = command.row.absent else { throw error }

@@ -43,10 +43,12 @@ extension Keyspace {
     package var keyCount: Int {
         databases.prefix(Database.selectable).reduce(0) { $0 + $1.index.count }
     }
-    /// The memory of a database's keys, with the marks and the partial keys of its import.
+    /// The memory of a database's keys, with their owners, and the marks and the partial keys of
+    /// its import.
     package func memoryBytes(ofDatabase number: UInt8) -> Int {
         databases[Int(number)].memoryBytes + databases[Int(Database.marks(of: number))].memoryBytes
             + databases[Int(Database.stage(of: number))].memoryBytes
+            + attachmentIndex.memoryBytes[Int(number)]
     }
 
     package var importMarkBytes: Int {

@@ -32,12 +32,13 @@ extension Keyspace {
         }
     }
 
-    /// Whether untrusted bytes are a valid record of a key, a member or remains.
+    /// Whether untrusted bytes are a valid record of a key, a member, an owner or remains.
     package func isWellFormed(_ payload: [UInt8], _ kind: RecordKind, deadline: MachineTime?)
         -> Bool
     {
         guard isVersioned || kind == .value else { return false }
         if kind == .remains { return payload.count == Self.remainsBytes && deadline != nil }
+        if kind == .attachment { return recognizesSessions && (try? Attachment(payload)) != nil }
         guard ValueLayout.isWellFormed(payload) else { return false }
         if kind == .member { return deadline == nil }
         if kind == .list, ListValue.elements(of: ValueLayout.value(of: payload)) == nil {
@@ -57,6 +58,7 @@ extension Keyspace {
         let record = RecordID(records.slots)
         records.restore((payload, deadline))
         if kind.isKey, isFlushed(record) { return restoreFlushed(record) }
+        if kind == .attachment { index(attachment: record) }
         guard kind == .member || kind.isKey else { return }
         guard indexed(record) == nil else { throw .invalid("duplicate key") }
         let hash = hash(name(of: record))
@@ -65,14 +67,16 @@ extension Keyspace {
         } else {
             databases[Int(ValueLayout.database(of: payload))].index.insert(record, hash: hash)
             countIfMark(key(of: record))
-            count(record, key(of: record), by: 1)
         }
     }
 
     /// Call this after the last record of a snapshot.
-    package mutating func restoreMemoryCounts() {
+    package mutating func restoreCounts() {
         for (number, bytes) in recountedMemory().enumerated() {
             databases[number].memoryBytes = bytes
+        }
+        for (rule, count) in recountedSessionKeys().enumerated() {
+            sessionKeys.rules[rule].keyCount = count
         }
     }
 
@@ -110,6 +114,14 @@ extension Keyspace {
                 memberCount -= members[record].index.count
                 memberBytes -= members[record].bytes
             }
+            if kind == .attachment, !isFlushing {
+                let key = attachment(record).key
+                if (storedRecord(key, hash: hash(key.name)) == nil)
+                    != (records.deadline(record) != nil)
+                {
+                    violations.append("attachment \(record) does not end with its key")
+                }
+            }
             if kind.isKey, isFlushed(record) {
                 guard let sweep = flushSweep, sweep.repeats || sweep.next <= record else {
                     violations.append("flushed record \(record) is never freed")
@@ -133,11 +145,8 @@ extension Keyspace {
         if recountedMemory() != databases.map(\.memoryBytes) {
             violations.append("the memory of the databases does not add up")
         }
-        for active in sessionKeys.rules {
-            let counted = 0..<min(Int(active.nextCounted), records.slots)
-            if active.keyCount != keyCount(of: active.rule, in: counted) {
-                violations.append("the session keys do not add up")
-            }
+        if recountedSessionKeys() != sessionKeys.rules.map(\.keyCount) {
+            violations.append("the session keys do not add up")
         }
         return violations
     }

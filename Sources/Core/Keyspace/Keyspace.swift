@@ -41,6 +41,7 @@ package struct Keyspace: Sendable {
     package var databases = [Database](repeating: Database(), count: Database.count)
     var members = MemberTable()
     package var sessionKeys = SessionKeys()
+    var attachmentIndex = AttachmentIndex()
     /// Empty between two commands.
     var journal = KeyJournal()
     /// The number of keys that were removed because they had expired.
@@ -52,6 +53,7 @@ package struct Keyspace: Sendable {
     /// Whether imports keep an `ImportReceipt` of each copy, which they do from cluster level 4 on.
     var hasImportReceipts = true
     var hasRuleCounts = true
+    var recognizesSessions = false
     /// Each change of a value takes the next version, so a key never has the same one twice.
     var lastVersion = ValueLayout.firstVersion
     var flushSweep: FlushSweep?
@@ -76,6 +78,8 @@ package struct Keyspace: Sendable {
         isPriced = level.has(.prices)
         if !hasImportReceipts, level.has(.importReceipts) { beginReceipts() }
         hasImportReceipts = level.has(.importReceipts)
+        if !recognizesSessions, level.has(.recognizedSessions) { beginRecognizing() }
+        recognizesSessions = level.has(.recognizedSessions)
     }
 
     package func hash(_ bytes: ArraySlice<UInt8>) -> UInt32 {
@@ -226,7 +230,11 @@ package struct Keyspace: Sendable {
         if let record = entry.record, records.kind(record).hasValue {
             databases[Int(entry.key.database)].memoryBytes +=
                 payload.count - records.payload(record).count
+            // The new value may make the key a session, or no longer one.
+            let hasID = entry.key.name.withUnsafeBytes(SessionFormat.endsInID)
+            if hasID { count(record, entry.key, by: -1) }
             records.replace(record, with: payload, deadline: deadline)
+            if hasID { count(record, entry.key, by: 1) }
         } else {
             if let record = entry.record { remove(record) }
             insert(payload, entry, deadline: deadline)
@@ -269,6 +277,7 @@ package struct Keyspace: Sendable {
     mutating func move(_ record: RecordID, to target: Entry, deadline: MachineTime?) {
         if let replaced = target.record { remove(replaced) }
         unlist(record)
+        moveOwners(of: key(of: record), to: target)
         let kind = records.kind(record)
         let payload = payload(kind.isString ? .string : kind, target.key, value(of: record) ?? [])
         records.replace(record, with: payload, deadline: deadline)

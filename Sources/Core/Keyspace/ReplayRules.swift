@@ -11,6 +11,7 @@ extension ClusterLevel {
     package static var fourth: Self { Self(rawValue: 4) }
     package static var fifth: Self { Self(rawValue: 5) }
     package static var sixth: Self { Self(rawValue: 6) }
+    package static var seventh: Self { Self(rawValue: 7) }
 }
 
 // Each rule is the level that adds it.
@@ -50,4 +51,7 @@ extension ClusterLevel {
     package static var strictRepeats: Self { sixth }
     /// Rare events outlast the routine ones. A first device beside a live session is one of them.
     package static var rareEvents: Self { sixth }
+
+    /// Sessions are recognized by `SessionFormat`, and keys can have owners.
+    package static var recognizedSessions: Self { seventh }
 }

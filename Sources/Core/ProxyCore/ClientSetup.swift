@@ -14,6 +14,8 @@ struct ClientSetup {
     /// The requests for all of the above.
     private var settings: [ByteBuffer] = []
     private(set) var transaction = Transaction()
+    /// No node holds these: each save names its own.
+    var seenMarks = SeenMarks()
 
     struct Transaction {
         fileprivate var watches: [ByteBuffer] = []
@@ -87,7 +89,7 @@ struct ClientSetup {
     /// Returns a copy: a slice would keep a whole read buffer.
     private mutating func keep(_ request: ProxyRequest) -> ByteBuffer? {
         transaction.byteCount += request.byteCount + 64
-        return request.frame.map { ByteBuffer(bytes: $0.bytes.readableBytesView) }
+        return request.bytes.map { ByteBuffer(bytes: $0.readableBytesView) }
     }
 
     private mutating func record(_ command: LocalCommand) {

@@ -149,7 +149,8 @@ package final class ProxyClient: SocketDelegate {
         }
         let request: ProxyRequest
         switch parsed {
-        case .request(let frame): request = ProxyRequest(frame, proxy.reader, tick: proxy.ticks)
+        case .request(let frame):
+            request = ProxyRequest(frame, proxy.reader, setup.seenMarks, tick: proxy.ticks)
         case .tooLarge(let text): request = .init(refusing: text, closes: false, tick: proxy.ticks)
         case .protocolError(let text):
             request = .init(refusing: text, closes: true, tick: proxy.ticks)
@@ -185,7 +186,7 @@ package final class ProxyClient: SocketDelegate {
         } else if answerLocally(request) {
             return true
         }
-        guard let frame = request.frame, let link = readyLink(), link.socket?.isWritable == true
+        guard request.frame != nil, let link = readyLink(), link.socket?.isWritable == true
         else { return false }
         if request.isWrite {
             if presence.isLate { lateUntil = answeredCount + UInt64(requests.count) }
@@ -193,12 +194,12 @@ package final class ProxyClient: SocketDelegate {
                 return false
             }
         }
-        send(request, frame, on: link)
+        send(request, on: link)
         hasSent = true
         return true
     }
 
-    private func send(_ request: ProxyRequest, _ frame: RequestFrame, on link: Link) {
+    private func send(_ request: ProxyRequest, on link: Link) {
         switch request.kind {
         case .subscribe:
             isSubscriber = true
@@ -207,9 +208,10 @@ package final class ProxyClient: SocketDelegate {
         case _ where request.isWrite && !isSubscriber: proxy.number(request, lane: id, on: link)
         default: break
         }
-        link.socket?.write(
-            request.envelope.map { frame.bytes(after: $0.onceArguments) } ?? frame.bytes
-        )
+        request.awaitsMark =
+            request.readsMark && !request.isQueued && !isSubscriber
+            && proxy.ranking.level.hasSeenMarks
+        if let bytes = request.bytes { link.socket?.write(bytes) }
         if request.sendings > 0 { proxy.counts.repeats += 1 }
         request.sendings += 1
         sentCount += 1
@@ -300,6 +302,11 @@ package final class ProxyClient: SocketDelegate {
     /// Passes on bytes from the node.
     func pass(_ bytes: ByteBuffer) {
         (progressTick, failure) = (proxy.ticks, nil)
+        var bytes = bytes
+        if let request = requests.first, request.awaitsMark, let frame = request.frame {
+            request.awaitsMark = false
+            if let mark = bytes.readMark() { setup.seenMarks.record(mark, readBy: frame) }
+        }
         write(bytes)
     }
 

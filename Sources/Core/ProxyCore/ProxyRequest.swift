@@ -36,13 +36,18 @@ final class ProxyRequest {
     var sendings = 0
     /// Whether it is a write that may have taken effect.
     var isInDoubt = false
+    /// Whether it reads a key that may have a mark, and whether its reply may begin with that.
+    private(set) var readsMark = false
+    var awaitsMark = false
+    /// The mark that the client had seen when it sent this save (`SeenMarks`).
+    private(set) var seenMark: UInt64?
 
     init(refusing text: String, closes: Bool, tick: Int) {
         (frame, needsSeed, self.tick) = (nil, false, tick)
         kind = .refused(ErrorReply(text), closes: closes)
     }
 
-    init(_ frame: RequestFrame, _ reader: RequestReader, tick: Int) {
+    init(_ frame: RequestFrame, _ reader: RequestReader, _ marks: SeenMarks, tick: Int) {
         (self.frame, self.tick) = (frame, tick)
         guard let command = try? reader.command(frame) else {
             // A newer node may know the command.
@@ -50,6 +55,17 @@ final class ProxyRequest {
             return
         }
         (kind, needsSeed) = (Self.kind(of: command, frame, reader), command.scope == .sessions)
+        readsMark = SeenMarks.isRead(frame, of: command)
+        seenMark = marks.mark(for: frame, of: command)
+    }
+
+    /// The request for a node; `nil` for a refused one.
+    var bytes: ByteBuffer? {
+        let mark = awaitsMark ? 0 : seenMark
+        guard envelope != nil || mark != nil else { return frame?.bytes }
+        return frame?.bytes(
+            after: (envelope?.onceArguments ?? []) + (mark.map(SeenMarks.arguments) ?? [])
+        )
     }
 
     private static func kind(

@@ -95,5 +95,14 @@ extension ByteBuffer {
             .map(ErrorReply.init)
     }
 
+    /// Removes the start of a reply that is `[mark, value]`, and returns the mark.
+    mutating func readMark() -> UInt64? {
+        let start = "*2\r\n:".utf8
+        guard readableBytesView.starts(with: start) else { return nil }
+        let digits = readableBytesView.dropFirst(start.count).prefix { $0 != UInt8(ascii: "\r") }
+        moveReaderIndex(forwardBy: Swift.min(readableBytes, start.count + digits.count + 2))
+        return UInt64(String(decoding: digits, as: UTF8.self))
+    }
+
     init(request arguments: [[UInt8]]) { self = RequestFrame(arguments: arguments).bytes }
 }

@@ -43,6 +43,8 @@ package final class ClientRequest {
     var envelope: Envelope?
     /// That under which a proxy has sent it.
     var once: ProxyWrite?
+    /// Whether a proxy wants the key's mark in the reply (`SeenMarks`).
+    var returnsMark = false
 
     // Its place in the pipeline.
     var rule: RequestPipeline.Rule

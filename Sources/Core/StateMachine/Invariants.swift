@@ -90,7 +90,9 @@ extension StateMachine {
             let payload = records.payload(id)
             let sequence: UInt64
             switch records.kind(id) {
-            case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices: continue
+            case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices,
+                .attachment:
+                continue
             case .session:
                 let view = SessionView(payload: payload)
                 sequence = view.sequence

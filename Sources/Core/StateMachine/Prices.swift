@@ -52,7 +52,8 @@ extension StateMachine {
             let least = sessions.count + weight(comparing: change.fields, with: nil)
             guard sessions.count <= Self.comparedSessionsMax else { return least }
             return sessions.reduce(least) { $0 + weight(comparing: change.fields, with: $1) }
-        case .revokeAll(let revoke): return 1 + list(revoke.subject, in: revoke.application).count
+        case .revokeAll(let revoke):
+            return 1 + sessionCount(of: revoke.subject, in: revoke.application)
         case .forget(let forget):
             return 1 + sessionCount(of: forget.subject, in: forget.application) + events.chunks
                 .count / 8
@@ -91,15 +92,15 @@ extension StateMachine {
         case .changeSubject(let change): return request + price(of: change, in: state)
         case .revokeAll(let revoke):
             let count =
-                state?.list(revoke.subject, in: revoke.application).count
-                ?? Limits.sessionsPerSubject
+                state?.sessionCount(of: revoke.subject, in: revoke.application)
+                ?? Limits.sessionsPerSubject + Attachment.perSubjectMax
             let search = revoke.condition == nil ? 0 : Limits.fields * RevokeSubject.stepsPerField
             return request + Price(steps: count * (stepsPerSession + search))
         case .forget(let forget):
             let count =
                 state?.sessionCount(of: forget.subject, in: forget.application)
-                ?? Limits.sessionsPerSubject
-            let chunks = state?.events.chunksToErase(for: forget.subject, in: forget.application)
+                ?? Limits.sessionsPerSubject + Attachment.perSubjectMax
+            let chunks = state?.events.chunksToErase(for: forget.subject, in: forget.scope)
                 .count
             let erasure = EventLog.steps(
                 changing: 1 + (chunks ?? EventLog.bytesMax / Limits.eventChunkBytes)
@@ -209,12 +210,17 @@ extension Command {
         case .call, .transaction, .script:
             var hashes: [UInt32] = []
             for call in calls {
-                guard !call.command.flags.contains(.wholeDatabase) else { return nil }
+                guard call.command.flags.isDisjoint(with: [.wholeDatabase, .evicts]) else {
+                    return nil
+                }
                 for key in call.keys { hashes.append(state.keyspace.hash(key.name)) }
             }
             return hashes
         case .patch(let patch): return Command.call(patch.call).footprint(in: state)
         case .create(let create): return [state.keyspace.hash(create.subject)]
+        case .revoke(let revoke) where revoke.isByHandle:
+            return state.keyspace.attachmentCount > 0 ? nil : []
+        case .revokeAll where state.keyspace.attachmentCount > 0: return nil
         case .revokeAll(let revoke): return [state.keyspace.hash(revoke.subject)]
         case .renew, .revoke, .rotate, .refresh, .setFields, .unsetFields, .takeField, .lock,
             .unlock, .challenge, .prove, .bind, .handOver, .adopt, .touch, .firstUse, .visit,

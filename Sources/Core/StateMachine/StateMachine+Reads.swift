@@ -19,9 +19,12 @@ extension StateMachine {
             .compactMap { liveView($0) }
     }
 
-    /// Returns at least the length of `list`.
+    /// Returns at least the number of the subject's sessions and attached keys.
     package func sessionCount(of subject: ArraySlice<UInt8>, in application: ApplicationID) -> Int {
         subjects.sessions(of: subject, hash: hash(subject, in: application), in: records).count
+            + (0..<UInt8(Database.selectable)).reduce(0) {
+                $0 + keyspace.attachmentCount(of: subject, in: $1)
+            }
     }
 
     /// Whether the group has never had a session and currently stores no values.
@@ -48,11 +51,11 @@ extension StateMachine {
     /// Returns up to `Limits.eventsPerRead` of a subject's events, newest first.
     package func history(
         of subject: ArraySlice<UInt8>,
-        in application: ApplicationID = .default,
+        in scope: ApplicationScope = .whole,
         before end: EventID? = nil,
         limit: Int
     ) -> [SessionEvent] {
-        events.newest(min(limit, Limits.eventsPerRead), of: subject, in: application, before: end)
+        events.newest(min(limit, Limits.eventsPerRead), of: subject, in: scope, before: end)
     }
 
     /// The time from which all events are kept; `nil` if none was ever dropped.

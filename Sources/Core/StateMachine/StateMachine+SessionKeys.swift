@@ -1,4 +1,4 @@
-// Lets the keys that a `SessionKeyRule` covers count as sessions: in counters, events and restores.
+// Lets session keys count as sessions: in counters, events, the logouts of a subject, and restores.
 
 package import Bytes
 import Keyspace
@@ -9,18 +9,21 @@ extension StateMachine {
 
     /// Ends a command for the session keys that it has changed.
     @inline(__always)
-    mutating func settleSessionKeys() {
+    mutating func settleSessionKeys(_ note: RevocationNote? = nil) {
         guard keyspace.hasSessionKeyChanges else { return }
-        for event in keyspace.endCommand() { record(event) }
+        for event in keyspace.endCommand() { record(event, note) }
     }
 
-    private mutating func record(_ change: SessionKeyEvent) {
+    private mutating func record(_ change: SessionKeyEvent, _ note: RevocationNote?) {
         var event = SessionEvent(.created, change.handle, at: time)
         (event.owner, event.reason) = (EventOwner(database: change.database), Self.keyReason)
         switch change.kind {
         case .created: counters.created &+= 1
+        case .attached: event.reason = ArraySlice("attached".utf8)
         case .deleted:
             event.kind = .revoked
+            if let note { event.actor = note.actor }
+            if let note, !note.reason.isEmpty { event.reason = note.reason }
             counters.revoked &+= 1
         case .expired:
             event.kind = .expired
@@ -35,7 +38,20 @@ extension StateMachine {
             event.reason = ArraySlice((change.kind == .flushed ? "flush" : "rule").utf8)
         case .prevented: event.kind = .usedAfterEnd
         }
-        events.append(event)
+        if change.owners.isEmpty { events.append(event) }
+        for owner in change.owners {
+            event.subject = owner.subject
+            if change.kind == .attached { event.ip = owner.ip }
+            events.append(event)
+        }
+    }
+
+    /// Deletes attached keys, and returns how many existed.
+    mutating func end(_ attachments: [Attachment], _ note: RevocationNote) -> Int {
+        attachments.count { attachment in
+            defer { settleSessionKeys(note) }
+            return keyspace.end(attachment)
+        }
     }
 
     private static let keyReason = ArraySlice("session-key".utf8)
@@ -57,16 +73,14 @@ extension StateMachine {
         var counts = (ended: 0, uncovered: [UInt8: Int]())
         for record in 0..<RecordID(records.slots) {
             guard let (key, handles) = keyspace.liveKey(record) else { continue }
-            guard handles.count(where: hasEnded) > 0,
-                var delete = Call([ArraySlice("DEL".utf8), key.name])
-            else {
+            guard handles.count(where: hasEnded) > 0 else {
                 if handles.isEmpty || keyspace.nextGap(in: key.database).map(hasEnded) == true {
                     counts.uncovered[key.database, default: 0] += 1
                 }
                 continue
             }
-            delete.database = key.database
-            _ = apply(.call(delete))
+            _ = keyspace.delete(key)
+            settleSessionKeys()
             counts.ended += 1
         }
         return counts

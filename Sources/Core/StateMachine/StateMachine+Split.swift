@@ -41,16 +41,12 @@ extension StateMachine {
                 ? slots.contains($0.handle.slot) : number.isMultiple(of: children)
         }
         child.copySessions(of: parent, in: slots)
-        child.keyspace.copy(database: 0, from: parent.keyspace) { name in
-            isTogether ? number == 0 : slots.contains(HashSlot.of(name))
-        }
         if number == 0 {
             child.keyspace.copy(database: Database.scripts, from: parent.keyspace) { _ in true }
         }
         for database in 0..<Database.selectable {
             let isHome = database > 0 && database % count == number
             let source = isHome ? try old(database % oldCount).keyspace : parent.keyspace
-            if isHome { child.keyspace.copy(database: UInt8(database), from: source) { _ in true } }
             let hasKeys = isHome || database == 0 && (!isTogether || number == 0)
             let keySlots = isHome || isTogether ? HashSlot.range(ofGroup: 0, groupCount: 1) : slots
             child.keyspace.sessionKeys.adopt(
@@ -58,6 +54,10 @@ extension StateMachine {
                 from: hasKeys ? source.sweptSessionKeys : source.sessionKeys,
                 marksIn: hasKeys ? keySlots : nil
             )
+            guard isHome || database == 0 else { continue }
+            child.keyspace.copy(database: UInt8(database), from: source) {
+                hasKeys && keySlots.contains(HashSlot.of($0))
+            }
         }
         return child
     }

@@ -273,6 +273,7 @@ extension StateMachine {
         case .tombstone:
             removeTombstone(record)
         case .devices: removeDevices(in: record)
+        case .attachment: keyspace.remove(attachment: record)
         }
     }
 

@@ -62,6 +62,7 @@ extension Endpoint.Reply {
                         .optional("last_ip", .bytes(nil), "With places: the latest one's address."),
                         .optional("last_place", .bytes(nil), "With places: its label."),
                         .optional("places", .text(nil), "Since the login: moved or two-places."),
+                        .optional("attached", .integer(nil), "1 for the key of a middleware."),
                     ]
                 ),
                 "Oldest first."

@@ -65,7 +65,7 @@ struct Holdfast: AsyncParsableCommand {
 
     static func main() async {
         do {
-            var command = try parseAsRoot()
+            var command = try parseAsRoot(SessionRevoke.withHandleLast(CommandLine.arguments))
             for option in type(of: command).overriddenOptions(in: CommandLine.arguments) {
                 reportError("warning: \(option) is given more than once; only the last counts")
             }

@@ -38,6 +38,7 @@ struct IsolationTests {
             for line in ["SET name \(secret)", "SET \(secret) 1", "HSET hash field \(secret)"] {
                 try client.ask(line)
             }
+            try client.ask("SESSION ATTACH hash alice DEVICE \(secret)")
         }
 
         func state() throws -> [[String]] {

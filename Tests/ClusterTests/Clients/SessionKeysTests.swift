@@ -1,4 +1,5 @@
-// Follows a middleware's logout through a move, a restart of all nodes, and a restore.
+// Follows a middleware's logout through a move, a restart of all nodes, and a restore, and its
+// attached keys through each interface.
 
 import Foundation
 import TestConditions
@@ -76,11 +77,45 @@ struct SessionKeysTests {
             let restore = "restore \(backup) --groups 8 --node n1 --data \(cluster.data("new"))"
             let some = try tool("\(restore)1 --revoked \(list)", cluster)
             for part in [
-                "23 values", "ended 40 sessions; 0 others", "covers 3 keys", "in database 0",
+                "23 values", "ended 40 sessions; 0 others", "3 keys of the backup", "in database 0",
             ] {
                 #expect(some.contains(part), "\(some)")
             }
             #expect(try tool("\(restore)2 --end-all", cluster).contains(" 3 values"))
+        }
+    }
+
+    @Test("attached keys are listed and ended at any node, by the tool and over HTTP")
+    func attached() async throws {
+        try await TestCluster.with(nodeCount: 4, groupCount: 4, settings: Self.settings) {
+            cluster in
+            try await cluster.waitUntilWritable(at: "n2")
+            let client = try RawClient(port: cluster.port(of: "n2"), seconds: 30)
+            var handles: [String] = []
+            // One handle in 64 begins with a dash.
+            while handles.count < 20 || !handles.contains(where: { $0.hasPrefix("-") }) {
+                let key = "session:secret\(handles.count)"
+                handles += try client.ask("SESSION ATTACH \(key) ann DEVICE laptop")
+                try client.ask("SET \(key) v")
+            }
+            let listed = try tool("session list ann --json", cluster)
+            #expect(handles.allSatisfy(listed.contains) && listed.contains(#""attached":1"#))
+            let dashed = try #require(handles.first { $0.hasPrefix("-") })
+            #expect(try tool("session revoke \(dashed) --json", cluster).contains(#""ended":1"#))
+            #expect(try tool("session history ann --count 1", cluster).contains("revoked"))
+
+            func post(_ path: String) throws -> String {
+                let body = #"{"subject":"ann"}"#
+                let lines = [
+                    "POST /v1/sessions/\(path) HTTP/1.1", "Host: 127.0.0.1", "Connection: close",
+                    "Content-Type: application/json", "Content-Length: \(body.count)", "", body,
+                ]
+                return try HttpTests.send(lines.joined(separator: "\r\n"), to: "n3", cluster).text
+            }
+            #expect(try post("list").contains(#""attached":1"#))
+            #expect(try post("revoke-all").contains(#""ended":\#(handles.count - 1)"#))
+            #expect(try each(handles.indices, "SET", "v", in: cluster) == ["+OK"])
+            #expect(try each(handles.indices, "EXISTS", in: cluster) == [":0"])
         }
     }
 }

@@ -158,8 +158,6 @@ def main() -> None:
         move_into_application(cluster, shop)
         cluster.tool("apps add blog --databases 2")
         cluster.add_user("blog", "--role app --app blog")
-        for database in 1, 2:
-            cluster.tool(f"session-keys add --preset django --database {database}")
         stack.enter_context(blog.running())
         blog.log_in("alice")
         for step in kill_leaders, fill_share, restore:

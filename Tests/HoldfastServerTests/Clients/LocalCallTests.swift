@@ -64,7 +64,7 @@ struct LocalCallTests {
         ]
         for (proof, code) in codes {
             let sender = HttpSender(Principal(proof, at: .http, isLocal: true))
-            let reply = call("SESSION REVOKEALL alice", answer: .integer(1), as: sender)
+            let reply = call("SESSION REVOKEALL alice WHERE a b", answer: .integer(1), as: sender)
             #expect(code == nil ? reply == .integer(1) : reply?.asError?.code == code)
         }
     }

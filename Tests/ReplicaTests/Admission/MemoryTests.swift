@@ -297,21 +297,19 @@ struct MemoryTests {
         expectEqualMachines(&group)
     }
 
-    @Test("marks and events give way to logins, the oldest first")
-    mutating func trimming() throws {
+    @Test("a full store refuses logins, and forgets no logout")
+    mutating func logouts() throws {
         let rule = SessionKeyRule(prefix: Array("s:".utf8))
         group.write(.sessionKeys(.add(rule, seed: HashSeed(low: 1, high: 2))), at: leader)
         limit(to: 100_000)
-        for round in 0..<120 {
+        var logins = 0
+        for round in 0..<200 {
             let names = (0..<20).map { "s:\(round):\($0)" }
-            let answers = burst(names.flatMap { [store($0), redis("DEL", $0)] })
-            try #require(answers.allSatisfy { $0 == .applied } && used <= 100_000, "\(round)")
+            logins += burst(names.map { store($0) }).count { $0 == .applied }
+            try #require(burst(names.map { redis("DEL", $0) }).allSatisfy { $0 == .applied })
         }
-        _ = burst([store("s:0:0"), store("s:119:0")])
-        let machine = group[leader].machine
-        #expect(machine.get(key("s:0:0")) != nil && machine.get(key("s:119:0")) == nil)
-        let keys = machine.keyspace.sessionKeys
-        #expect(Int(keys.evictedCount) + keys.markCount == 2_400)
+        #expect(1_000..<4_000 ~= logins && used <= 110_000)
+        #expect(group[leader].machine.keyspace.sessionKeys.markCount == logins)
         expectEqualMachines(&group)
     }
 

@@ -76,16 +76,11 @@ struct ReliefTests {
         #expect(send([login(1_000)]) == 0)
     }
 
-    @Test("marks do not fill a share", arguments: [false, true])
-    mutating func marks(isImport: Bool) throws {
-        let rule = SessionKeyRule(prefix: Array("s:".utf8))
-        _ = send([
-            isImport
-                ? redis("IMPORT.BEGIN") : .sessionKeys(.add(rule, seed: HashSeed(low: 1, high: 2)))
-        ])
+    @Test("the marks of an import do not fill a share")
+    mutating func marks() throws {
+        _ = send([redis("IMPORT.BEGIN")])
         try limit(to: 100_000, isShare: true)
         #expect(send((0..<4_000).flatMap { [store("s:\($0)"), redis("DEL", "s:\($0)")] }) == 0)
-        #expect(group[leader].machine.history(of: nil).marks < 100_000)
     }
 
     @Test("at the limit, sessions can still be locked, within a bound", arguments: [false, true])

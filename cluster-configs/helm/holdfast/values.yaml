@@ -38,7 +38,6 @@ settings:
   policies: {}
   apps: {}
   users: {}
-  session-keys: []
 
 # Backups, and the list of logouts.
 backup:

@@ -6,5 +6,3 @@ settings:
     web: {idle: 26m, touch: 5m, ttl: 12h}
   users:
     web: {role: app, passwordSecret: web}
-  session-keys:
-    - {preset: django}

@@ -43,7 +43,6 @@ def three_nodes(paths: Paths) -> Visitors:
         application.port = 7200 + number
         application.log_in("127.0.0.1")
         expect(http_status("127.0.0.1", 7400 + number, "/livez") == 200, f"n{number} publishes no HTTP port")
-    tool("session-keys add --preset django")
     compose("up --wait backup proxy")
     visitors = Visitors(application.password)
     wait_for("the proxy", lambda: "6379" in compose("logs proxy"))

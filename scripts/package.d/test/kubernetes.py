@@ -134,7 +134,6 @@ def manifests(cluster: Installation) -> None:
     password = cluster.tool("users add logouts --role operator --quiet")
     cluster.kubectl("create secret generic holdfast-logouts --from-literal", f"password={password}")
     cluster.visitors.password = cluster.tool("users add web --role app --quiet")
-    cluster.tool("session-keys add --preset django")
     cluster.start_application()
     with cluster.visitors.load():
         cluster.update_with_a_pod_down(lambda: cluster.kubectl("rollout restart statefulset holdfast"))

@@ -11,7 +11,7 @@ from clients import USER, entry, resp
 from common import expect, log, wait_for
 from network import CLONE_NEWNET, libc
 
-# The prefix of the preset 'django'.
+# Holdfast recognizes Django's sessions by this.
 PREFIX = ":1:django.contrib.sessions.cache"
 
 

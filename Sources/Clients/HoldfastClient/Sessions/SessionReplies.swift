@@ -217,7 +217,8 @@ extension SessionInfo {
             lastIP: map.has("last-ip") ? try map.text("last-ip") : nil,
             lastPlace: map.has("last-place") ? try map.text("last-place") : nil,
             placeAlert: map.has("places")
-                ? ValidSession.PlaceAlert(rawValue: try map.text("places")) : nil
+                ? ValidSession.PlaceAlert(rawValue: try map.text("places")) : nil,
+            isAttached: map.has("attached")
         )
     }
 }

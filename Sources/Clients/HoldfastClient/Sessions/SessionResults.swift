@@ -180,6 +180,9 @@ public struct SessionInfo: Hashable, Sendable {
     public var lastPlace: String?
     /// As ``ValidSession/placeAlert``.
     public var placeAlert: ValidSession.PlaceAlert?
+    /// Whether it is a middleware's key that `SESSION ATTACH` has given an owner. Its uses are not
+    /// recorded.
+    public var isAttached = false
 }
 
 /// The fields of a session to return.

@@ -1,5 +1,6 @@
 // `HOLDFAST SESSION-KEYS`, which says which Redis keys are the sessions of a middleware. Each group
 // stores every rule; as for a policy, the receiving node sends each a copy that ends in `SLOT n`.
+// The list also has each database's built-in rule, with the prefix `*`, once that has had a key.
 
 import HoldfastWire
 package import Keyspace
@@ -34,28 +35,22 @@ package enum SessionKeysRequest: Sendable {
             }
         }
         let all = [RESPPair("of", .number(replies.count))]
-        return .array(rules.map { .map($0.settings + $0.counts + all + Self.warning($0.counts)) })
+        return .array(rules.compactMap { Self.checked(.map($0.settings + $0.counts + all)) })
     }
 
-    /// Says why a rule seems to protect nothing.
-    private static func warning(_ counts: [RESPPair]) -> [RESPPair] {
-        func count(_ name: String) -> Int64 {
-            if case .integer(let count)? = counts.first(where: { $0.hasKey(name) })?.value {
-                count
-            } else {
-                0
-            }
-        }
+    /// Adds why a rule seems to protect nothing; `nil` for an unused built-in one.
+    private static func checked(_ rule: RESPValue) -> RESPValue? {
+        guard case .map(let pairs) = rule, rule["remember"] != .integer(0) else { return rule }
         let text: String
-        if ["keys", "marks", "logins", "logouts"].allSatisfy({ count($0) == 0 }) {
+        if ["keys", "marks", "logins", "logouts"].allSatisfy({ rule[$0] == .integer(0) }) {
+            guard rule["prefix"] != .bulk(SessionKeyRule.builtInPrefix[...]) else { return nil }
             text = "has seen no key: check its prefix and its database"
-        } else if count("logins") >= 100, count("logouts") == 0 {
-            text =
-                "has seen many logins and no logout: a logout must delete the key"
+        } else if case .integer(100...)? = rule["logins"], rule["logouts"] == .integer(0) {
+            text = "has seen many logins and no logout: a logout must delete the key"
         } else {
-            return []
+            return rule
         }
-        return [RESPPair("warning", .text(text))]
+        return .map(pairs + [RESPPair("warning", .text(text))])
     }
 
     private static func sum(_ left: RESPPair, _ right: RESPPair) -> RESPPair {
@@ -93,7 +88,8 @@ extension CommandTable {
         .init(
             "HOLDFAST SESSION-KEYS ADD prefix [DB number] [REMEMBER seconds] [EXCEPT suffix] "
                 + "[SLOT slot]",
-            "Makes the deletion of keys with a prefix final, or updates that rule.",
+            "Makes the deletion of keys with a prefix final, or updates that rule. REMEMBER 0 "
+                + "exempts them.",
             .admin,
             .cluster,
             .report,
@@ -161,7 +157,7 @@ extension RequestReader {
                 rule.database = number
             case "REMEMBER" where hasSettings:
                 let maximum = Int64(SessionKeyRule.rememberSecondsMax)
-                rule.remember = try seconds(frame, option.value(), minimum: 1, maximum: maximum)
+                rule.remember = try seconds(frame, option.value(), minimum: 0, maximum: maximum)
             case "EXCEPT" where hasSettings: rule.exemptSuffix = try text(frame, option.value())
             default: throw .syntax
             }

@@ -66,9 +66,7 @@ extension RequestReader {
     /// Answers a command on a key that is too long to exist, as an empty group would. With several
     /// keys that reply could be wrong, because the others may exist.
     private func absent(_ call: Call, keyCount: Int) throws(ErrorReply) -> Operation {
-        guard keyCount == 1, !call.command.flags.contains(.grows) else {
-            throw ErrorReply("ERR key is longer than \(RequestBounds.keyBytesMax) bytes")
-        }
+        guard keyCount == 1, !call.command.flags.contains(.grows) else { throw .longKey }
         var empty = Keyspace(seed: HashSeed(low: 0, high: 0))
         return .local(.reply(empty.apply(call)))
     }
@@ -120,4 +118,8 @@ extension Operation {
         case .multiGroup, .local: nil
         }
     }
+}
+
+extension ErrorReply {
+    static let longKey = ErrorReply("ERR key is longer than \(RequestBounds.keyBytesMax) bytes")
 }

@@ -316,12 +316,7 @@ package struct Join: Sendable {
             else {
                 return RESPValue(error)
             }
-            return RESPValue(
-                .unknown(
-                    "not all groups have answered",
-                    detail: "one group replied: \(error.cause)"
-                )
-            )
+            return RESPValue(.unfinished(by: error))
         }
         return joined(values)
             ?? RESPValue(.unexpectedReply)

@@ -33,11 +33,11 @@ package struct Lookup {
     ) -> Finding? {
         switch target {
         case .string(_, let database):
-            .value(
-                frame.withBytes(1) {
-                    machine.keyspace.string(named: $0, hash: keyHash, in: database)
-                }
-            )
+            frame.withBytes(1) {
+                // The client must learn of a mark (`SeenMarks`).
+                machine.keyspace.reusableMark(named: $0, in: database) != nil
+                    ? nil : .value(machine.keyspace.string(named: $0, hash: keyHash, in: database))
+            }
         case .session(let session): session.find(in: machine, now: now) ? .session(session) : nil
         }
     }

@@ -1,7 +1,9 @@
 // SESSION LIST. The reply has one map for each session.
 //
 // A page ends with a cursor, the sequence number of its last session. A rotation gives a session a
-// higher number, so the pages may have it twice, but never miss it.
+// higher number, so the pages may have it twice, but never miss it. Attached keys follow all other
+// sessions. Their numbers are made of their times, so that the pages of several groups can be
+// joined.
 
 import Bytes
 import HoldfastWire
@@ -17,24 +19,76 @@ extension CommandTable {
             .sessions,
             .subject,
             RequestReader.list
-        ).with(.servesSupport)
+        ).with([.servesSupport, .asksAllGroups])
     ]
+}
+
+struct ListQuery: Sendable {
+    var after: UInt64 = 0
+    /// `nil` for all sessions, in an array instead of a page.
+    var count: Int?
+
+    /// Above all sequence numbers.
+    private static let firstKeyNumber: UInt64 = 1 << 62
+
+    /// Returns the number of an attached key's entry; `nil` for another session.
+    private static func number(ofKey entry: RESPValue) -> UInt64? {
+        guard entry["attached"] != nil, case .integer(let time)? = entry["created-at"],
+            case .bulk(let text)? = entry["handle"], let handle = SessionHandle(text)
+        else { return nil }
+        return firstKeyNumber | (UInt64(clamping: time) % (1 << 42)) << 20 | handle.low >> 44
+    }
+
+    /// Returns the reply for entries in their order.
+    fileprivate func reply(_ entries: [RESPValue], lastSequence: RESPValue?, hasMore: Bool = false)
+        -> RESPValue
+    {
+        let keys = entries.compactMap { entry in Self.number(ofKey: entry).map { ($0, entry) } }
+            .filter { $0.0 > after }.sorted { $0.0 < $1.0 }
+        let all = entries.filter { $0["attached"] == nil } + keys.map(\.1)
+        guard let count else { return .array(all) }
+        var cursor = RESPValue.null
+        if hasMore || all.count > count, let last = all.prefix(count).last {
+            cursor =
+                Self.number(ofKey: last).map { .text("\($0)") } ?? lastSequence
+                ?? .text("\(Self.firstKeyNumber)")
+        }
+        return .map([.init("cursor", cursor), .init("sessions", .array(Array(all.prefix(count))))])
+    }
+
+    /// Joins the replies of all groups. The first is that of the subject's.
+    func joined(_ replies: [RESPValue]) -> RESPValue {
+        let cursors = replies.map { $0["cursor"].flatMap { $0 == .null ? nil : $0 } }
+        return reply(
+            replies.flatMap { ($0["sessions"] ?? $0).elements },
+            lastSequence: cursors[0],
+            hasMore: cursors.contains { $0 != nil }
+        )
+    }
 }
 
 extension RequestReader {
     func list(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        let (subject, id) = (try subject(frame), application.id)
-        guard frame.count > 3 else {
-            return .keyed(
-                slot: frame.slot(2),
-                action: .read(
-                    { .array($0.list(subject[...], in: id).map($0.listed)) },
-                    over: .sessions(of: subject, in: id)
-                )
+        let (subject, id, query) = (try subject(frame), application.id, try listQuery(frame))
+        let databases = application.databases
+        let read: @Sendable (StateMachine) -> RESPValue = { machine in
+            let rest = machine.list(subject[...], in: id).drop { $0.sequence <= query.after }
+            let page = rest.prefix(query.count ?? .max)
+            let keys = machine.keyspace.attachments(of: subject[...], in: databases.numbers)
+            return query.reply(
+                page.map(machine.listed) + keys.compactMap(machine.listed),
+                lastSequence: page.last.map { .text("\($0.sequence)") },
+                hasMore: rest.count > page.count
             )
         }
-        var after: UInt64 = 0
-        var count = RequestBounds.pageDefault
+        return .keyed(
+            slot: frame.slot(2),
+            action: .read(read, over: .sessions(of: subject, in: id))
+        )
+    }
+
+    func listQuery(_ frame: RequestFrame) throws(ErrorReply) -> ListQuery {
+        var query = ListQuery(count: frame.count > 3 ? RequestBounds.pageDefault : nil)
         var option = OptionCursor(frame, from: 3)
         while option.next() {
             switch option.keyword {
@@ -44,24 +98,12 @@ extension RequestReader {
                 else {
                     throw ErrorReply("ERR invalid cursor; start with 0")
                 }
-                after = cursor
-            case "COUNT": count = try pageSize(frame, option.value())
+                query.after = cursor
+            case "COUNT": query.count = try pageSize(frame, option.value())
             default: throw .syntax
             }
         }
-        let page: @Sendable (StateMachine) -> RESPValue = { [after, count] machine in
-            let rest = machine.list(subject[...], in: id).drop { $0.sequence <= after }
-            let page = rest.prefix(count)
-            let last = rest.count > count ? page.last : nil
-            return .map([
-                .init("cursor", last.map { .text("\($0.sequence)") } ?? .null),
-                .init("sessions", .array(page.map(machine.listed))),
-            ])
-        }
-        return .keyed(
-            slot: frame.slot(2),
-            action: .read(page, over: .sessions(of: subject, in: id))
-        )
+        return query
     }
 
     /// Reads the number after `COUNT`.
@@ -73,6 +115,23 @@ extension RequestReader {
 }
 
 extension StateMachine {
+    /// Returns `nil` if the key does not exist. Its fields are those of any session, for clients
+    /// that expect them; a key without an expiry ends with the year 9999.
+    fileprivate func listed(_ key: Attachment) -> RESPValue? {
+        guard let record = keyspace.find(key.key) else { return nil }
+        let end = keyspace.records.deadline(record)?.millisecondsSince1970 ?? 253_402_300_799_000
+        let times = ["created-at", "issued-at", "logged-in-at", "last-used-at"]
+        return .map(
+            [.init("handle", .handle(key.handle)), .init("version", .integer(0))]
+                + times.map { RESPPair(key: .text($0), value: .time(key.time)) } + [
+                    .init("idle-expires-at", .null), .init("expires-at", .number(end)),
+                    .init("ip", .bulk(key.ip)), .init("agent", .bulk(key.agent)),
+                    .init("device", .bulk(key.device)), .init("aal", .integer(0)),
+                    .init("policy", .text("")), .init("attached", .integer(1)),
+                ]
+        )
+    }
+
     fileprivate func listed(_ session: SessionView) -> RESPValue {
         var pairs = session.listed(agent: agent(of: session))
         if let (label, ip) = lastPlace(of: session) {

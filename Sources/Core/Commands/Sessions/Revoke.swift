@@ -15,7 +15,7 @@ extension CommandTable {
             .session,
             RequestReader.revoke,
             absent: .integer(0)
-        ).with([.servesGateway, .servesSupport]),
+        ).with([.servesGateway, .servesSupport, .asksAllGroups]),
         .init(
             """
             SESSION REVOKEALL subject [WHERE field value] [EXCEPT <id|handle|token>] \
@@ -26,7 +26,7 @@ extension CommandTable {
             .sessions,
             .subject,
             RequestReader.revokeAll
-        ).with(.servesSupport),
+        ).with([.servesSupport, .asksAllGroups]),
     ]
 }
 
@@ -47,6 +47,7 @@ extension RequestReader {
         }
         var revoke = RevokeSession(handle: handle, digest: digest)
         (revoke.family, revoke.application) = (family, application.id)
+        if revoke.isByHandle { revoke.databases = application.databases }
         var option = OptionCursor(frame, from: 3)
         while option.next() {
             switch option.keyword {
@@ -59,7 +60,7 @@ extension RequestReader {
 
     func revokeAll(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         var revoke = RevokeSubject(subject: try subject(frame)[...])
-        revoke.application = application.id
+        (revoke.application, revoke.databases) = (application.id, application.databases)
         var option = OptionCursor(frame, from: 3)
         while option.next() {
             switch option.keyword {

@@ -2,6 +2,7 @@
 //
 //     database u8 | value limit varint | count varint | size varint | ends: count x u32 | arguments
 //     | seed u32, if the command is `random`
+//     | the seen mark's time, if the top bit of the first byte is set
 //
 // `size` covers the ends and the arguments, and each end is an offset into them. So a call is one
 // slice of its log entry, and any argument is found without reading the others.
@@ -22,6 +23,8 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     /// Decides the choice of a `random` command, equally on all replicas.
     package var seed: UInt32 = 0
     package var database: UInt8 = 0
+    /// The time of the mark that the client saw when it last read the key of this save.
+    package var seenMark: MachineTime?
 
     package var startIndex: Int { 0 }
 
@@ -43,7 +46,7 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     package static func == (left: Call, right: Call) -> Bool {
         (left.count, left.valueBytesMax, left.storage, left.database, left.seed) == (
             right.count, right.valueBytesMax, right.storage, right.database, right.seed
-        )
+        ) && left.seenMark == right.seenMark
     }
 
     /// Copies the arguments of a request for `command`.
@@ -151,17 +154,22 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
 
     // MARK: In the log
 
+    /// Whether the previous release cannot read it.
+    package var isNew: Bool { seenMark != nil || command.flags.contains(.isNew) }
+
     package func encode(into writer: inout ByteWriter) {
-        writer.write(database)
+        writer.write(database | (seenMark == nil ? 0 : 0x80))
         writer.writeCount(valueBytesMax)
         writer.writeCount(count)
         writer.writeLengthPrefixed(storage)
         if command.flags.contains(.random) { writer.write(seed) }
+        if let seenMark { writer.writeVarint(seenMark.millisecondsSince1970) }
     }
 
     /// Reads a call, and checks all that its function relies on.
     package init(from reader: inout ByteReader, allowsReads: Bool = false) throws(DecodeError) {
-        database = try reader.readUInt8()
+        let first = try reader.readUInt8()
+        database = first & 0x7f
         valueBytesMax = try reader.readCount(limit: KeyspaceLimits.valueBytes)
         endIndex = try reader.readCount(limit: KeyspaceLimits.keysPerCall + 1)
         storage = try reader.readLengthPrefixed(limit: KeyspaceLimits.callBytes)
@@ -186,6 +194,7 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
         }
         command = found
         if found.flags.contains(.random) { seed = try reader.readUInt32() }
+        if first != database { seenMark = try reader.readTime() }
         guard storage.count > KeyspaceLimits.keyBytes else { return }
         for position in keyPositions where self[position].count > KeyspaceLimits.keyBytes {
             throw .tooLarge(self[position].count)

@@ -1,4 +1,5 @@
-// The calls that nodes make for WATCH and SCRIPT LOAD. Clients cannot send them by name.
+// The calls that nodes make for WATCH, SCRIPT LOAD and session keys. Clients cannot send them by
+// name.
 
 import Bytes
 import HoldfastWire
@@ -24,6 +25,41 @@ enum InternalCommands {
             [.grows, .namesOwner],
             price: .store() + Tariff { _, _ in Price(steps: 2 * Steps.record) },
             write: load
+        ),
+        .init(
+            "KEY.ATTACH key subject ip agent device",
+            "Gives a key an owner.",
+            [.grows, .renews, .isNew, .evicts],
+            price: Tariff { _, call in
+                // The record and its event. Finding the oldest key reads all of the subject.
+                Price(
+                    added: 2 * call.byteCount + 256,
+                    steps: Attachment.perSubjectMax * Steps.record
+                )
+            },
+            write: Keyspace.attach
+        ),
+        .init(
+            "KEY.HANDLE key",
+            "Returns the handle of a key that is a session.",
+            [.isNew],
+            price: .lookupEach,
+            read: { keyspace, call, _ in
+                keyspace.find(call.key(1)).flatMap(keyspace.liveKey)?.handles.first
+                    .map(RESPValue.handle) ?? .null
+            }
+        ),
+        .init(
+            "KEY.MARK key",
+            "Returns the `seenMark` for a reader of the key, or 0.",
+            [.isNew],
+            price: .lookup,
+            read: { keyspace, call, _ in
+                let mark = call[1].withUnsafeBytes {
+                    keyspace.reusableMark(named: $0, in: call.database)
+                }
+                return .number(mark?.millisecondsSince1970 ?? 0)
+            }
         ),
     ]
 

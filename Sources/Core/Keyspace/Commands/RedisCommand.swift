@@ -41,6 +41,12 @@ package final class RedisCommand: Sendable {
         package static var namesOwner: Flags { Flags(rawValue: 1_024) }
         /// With its options it can take a lock (`Call.takesLock`).
         package static var locks: Flags { Flags(rawValue: 2_048) }
+        /// Middlewares read a session with it, so its client sees the key's mark (`SeenMarks`).
+        package static var loadsSession: Flags { Flags(rawValue: 4_096) }
+        /// The previous release does not know it.
+        package static var isNew: Flags { Flags(rawValue: 8_192) }
+        /// May delete a key that it does not name.
+        package static var evicts: Flags { Flags(rawValue: 16_384) }
     }
 
     /// What the client's node does, if the command is other than one step with the group's reply.

@@ -7,7 +7,7 @@ enum Strings {
         .init(
             "GET key",
             "Returns the value of a key.",
-            [.fast],
+            [.fast, .loadsSession],
             handling: .lookup,
             price: .values,
             read: get
@@ -60,7 +60,7 @@ enum Strings {
         .init(
             "GETEX key [\(expiry)|PERSIST]",
             "Returns the value of a key, and optionally sets or removes its expiry.",
-            [.fast, .getsWithoutOptions, .renews],
+            [.fast, .getsWithoutOptions, .renews, .loadsSession],
             price: .oldValue + .expiry,
             write: getex
         ),
@@ -195,7 +195,9 @@ enum Strings {
     }
 
     static func set(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
-        try SetValue(call).run(in: &keyspace, call.database)
+        var set = try SetValue(call)
+        set.seenMark = call.seenMark
+        return try set.run(in: &keyspace, call.database)
     }
 
     static func setnx(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
@@ -330,6 +332,7 @@ package struct SetValue: Equatable, Sendable {
     package var condition = Condition.always
     /// Whether the reply is the previous value, whether or not the new one is stored.
     package var returnsOld = false
+    var seenMark: MachineTime?
 
     func run(in keyspace: inout Keyspace, _ database: UInt8) throws(ErrorReply) -> RESPValue {
         let entry = keyspace.entry(DatabaseKey(key, in: database))
@@ -343,7 +346,7 @@ package struct SetValue: Equatable, Sendable {
         {
             throw .recordLimit
         }
-        keyspace.store(value, in: entry, expiry)
+        keyspace.save(self, in: entry)
         if condition == .ifAbsent { keyspace.claim(entry.key) }
         return returnsOld ? .bulkOrNull(old) : .ok
     }

@@ -17,7 +17,7 @@ enum Imports {
         .init(
             "IMPORT.BEGIN [AGAIN|RESTORED]",
             "Begins an import into the database, or continues it. AGAIN follows one "
-                + "that has ended. RESTORED fails if the database has a rule of session keys.",
+                + "that has ended. RESTORED fails if the database has had session keys.",
             [.wholeDatabase, .imports],
             price: .lookup,
             write: begin
@@ -88,6 +88,7 @@ enum Imports {
         guard isAgain || keyspace.databases[Int(call.database)].importVersion == 0 else {
             throw .importEnded
         }
+        if isAgain { try keyspace.removeMarks(ifEmpty: call.database) }
         let marks = Int(Database.marks(of: call.database))
         if keyspace.hasImportReceipts, keyspace.databases[Int(call.database)].importVersion != 0 {
             keyspace.databases[marks].importVersion = keyspace.lastVersion
@@ -145,6 +146,12 @@ enum Imports {
             return .integer(0)
         }
         try part.store(in: keyspace.entry(call.key(1)), of: &keyspace, until: next.deadline)
+        // The mark is from the import's own deletion, and PHP has reused the id at the source.
+        if call.expects(.dropped, at: 6), let record = keyspace.find(call.key(1)),
+            keyspace.format(of: record, call.key(1))?.reusesIDs == true
+        {
+            keyspace.claim(call.key(1))
+        }
         if keyspace.isRevival(call.key(1)) { throw .markedCopy }
         if next.receipt.state == .changed { next.receipt.state = .renewed }
         if part.isLast { keyspace.mark(call.key(1), with: next.receipt) }
@@ -286,8 +293,7 @@ extension Call {
 
 extension ErrorReply {
     fileprivate static let markedCopy = ErrorReply(
-        "ERR a session key that was just deleted or flushed here; it stays deleted for as long as "
-            + "its rule remembers that"
+        "ERR a session key that was deleted here; it stays deleted for as long as its mark lasts"
     )
     fileprivate static let importAfterRestore = ErrorReply(
         "ERR this cluster is from a backup, and a source whose import has ended, here or in its "

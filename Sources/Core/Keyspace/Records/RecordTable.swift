@@ -30,6 +30,8 @@ package enum RecordKind: UInt8, Sendable {
     case agent = 10
     /// The devices from which a subject has logged in.
     case devices = 11
+    /// An owner of a key (`Attachment`).
+    case attachment = 12
 
     package var isKey: Bool { hasValue || isCollection }
     var hasValue: Bool { isString || self == .list }

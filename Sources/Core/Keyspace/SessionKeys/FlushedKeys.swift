@@ -8,6 +8,8 @@ struct FlushedKeys: Sendable {
     /// A smaller index is merged into another, in about 3 ms, so that there are only a few.
     private static let mergedKeysMax = 65_536
 
+    var isEmpty: Bool { indexes.isEmpty }
+
     mutating func add(_ index: HashIndex) {
         guard !indexes.isEmpty, index.count <= Self.mergedKeysMax else {
             return indexes.append(index)

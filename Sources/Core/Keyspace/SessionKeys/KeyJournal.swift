@@ -6,6 +6,8 @@ package import Bytes
 package struct SessionKeyEvent: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         case created, deleted, expired
+        /// The key has got another owner.
+        case attached
         case renamed(to: SessionHandle)
         /// A write would have brought the key back.
         case prevented
@@ -20,6 +22,7 @@ package struct SessionKeyEvent: Equatable, Sendable {
     package let kind: Kind
     package let handle: SessionHandle
     package let database: UInt8
+    package let owners: [Attachment]
 }
 
 struct KeyJournal: Sendable {
@@ -29,8 +32,12 @@ struct KeyJournal: Sendable {
         let didExist: Bool
         /// The key's record now.
         var record: RecordID?
+        /// The memory that it had when it was removed.
+        var removedBytes = 0
         /// Whether a write has asked for the key's absence.
         var isClaimed = false
+        /// Whether it was saved by a client that knew of its mark.
+        var isReused = false
         /// The position of the change of the key that this one was renamed to.
         var successor: Int?
     }
@@ -43,9 +50,13 @@ struct KeyJournal: Sendable {
 
     var isEmpty: Bool { changes.isEmpty && events.isEmpty }
 
-    mutating func report(_ kind: SessionKeyEvent.Kind, _ handle: SessionHandle, in database: UInt8)
-    {
-        events.append(SessionKeyEvent(kind: kind, handle: handle, database: database))
+    mutating func report(
+        _ kind: SessionKeyEvent.Kind,
+        _ handle: SessionHandle,
+        in database: UInt8,
+        owners: [Attachment] = []
+    ) {
+        events.append(.init(kind: kind, handle: handle, database: database, owners: owners))
     }
 
     /// Most commands change one key, which needs no dictionary.

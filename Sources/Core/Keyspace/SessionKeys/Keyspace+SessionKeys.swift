@@ -1,72 +1,64 @@
 // Keeps deleted session keys deleted. A command runs as in Redis, and so gets its usual reply. Then
 // `endCommand` removes the keys that it has brought back, and marks those that it has deleted.
 //
-// The hooks here run only when a key appears or disappears, so a save costs nothing more.
+// PHP gives the id of an ended session to the browser's next one. Such a key exists beside its
+// mark, and takes only the saves of clients that have seen that mark (`Call.seenMark`).
 
-package import Bytes
-package import HoldfastWire
+import Bytes
+import HoldfastWire
 
 extension Keyspace {
-    package mutating func apply(_ change: SessionKeyChange) -> RESPValue {
-        let before = sessionKeys.rules.map(\.rule)
-        defer { for rule in before { noteGap(ifChanged: rule) } }
-        switch change {
-        case .remove(let rule): return .integer(sessionKeys.remove(rule) ? 1 : 0)
-        case .add(let rule, let seed):
-            let flushed = databases[Int(rule.database)].flushedVersion
-            do {
-                try sessionKeys.add(
-                    rule,
-                    in: .init(database: rule.database, seed: seed, flushedVersion: flushed)
-                )
-            } catch {
-                return RESPValue(error)
-            }
-            continueCounting()
-            return .ok
-        }
-    }
-
     // MARK: Hooks
 
-    /// Counts a key that enters or leaves its index. Returns the number of its rule.
-    @discardableResult
-    mutating func count(_ record: RecordID, _ key: DatabaseKey, by amount: Int) -> Int? {
-        guard let rule = sessionKeys.rule(of: key) else { return nil }
-        if record < sessionKeys.rules[rule].nextCounted {
-            sessionKeys.rules[rule].keyCount += amount
-        }
-        return rule
-    }
-
     mutating func noteCreation(of record: RecordID, _ entry: Entry) {
-        guard let scope = sessionKeys.scope(of: entry.key.database) else { return }
-        let flushed = sessionKeys.scopes[scope].flushed.candidates(for: entry.hash)
-        if let namesake = self.record(named: entry.key.name, hash: entry.hash, among: flushed) {
-            discardFlushed(namesake)
+        discardFlushed(namedLike: entry)
+        let key = entry.key
+        if let rule = count(record, key, by: 1) {
+            note(sessionKeys.rules[rule].handle(of: key.name), of: rule, is: record)
+        } else if sessionKeys.has(.owners, in: key.database),
+            let rule = sessionKeys.builtInRule(in: key.database)
+        {
+            // The key may have had an owner when it was deleted.
+            let handle = sessionKeys.rules[rule].handle(of: key.name)
+            if markTime(of: handle, in: key.database) != nil { note(handle, of: rule, is: record) }
         }
-        guard let rule = count(record, entry.key, by: 1) else { return }
-        note(sessionKeys.rules[rule].handle(of: entry.key.name), of: rule, is: record)
     }
 
     mutating func noteRemoval(of record: RecordID, _ key: DatabaseKey) {
-        guard let rule = count(record, key, by: -1) else { return }
+        guard let rule = count(record, key, by: -1) else {
+            // It was no session, unless this command has changed its value or undoes it.
+            if let position = changePosition(of: key) { journal.changes[position].record = nil }
+            return
+        }
         let handle = sessionKeys.rules[rule].handle(of: key.name)
         guard isExpired(record), journal.position(of: handle) == nil else {
-            return note(handle, of: rule, is: nil)
+            note(handle, of: rule, is: nil)
+            if let position = journal.position(of: handle) {
+                journal.changes[position].removedBytes = memoryBytes(of: record)
+            }
+            return
         }
+        // A late save would bring the key back without its owners.
+        guard ownerRecords(of: handle).isEmpty else { return leaveMark(handle, of: rule, .expired) }
         journal.report(.expired, handle, in: key.database)
     }
 
-    private mutating func note(_ handle: SessionHandle, of rule: Int, is record: RecordID?) {
+    mutating func note(_ handle: SessionHandle, of rule: Int, is record: RecordID?) {
         records.steps &+= Steps.sessionKey
         if journal.changes.isEmpty { journal.publicationCount = publications?.count ?? 0 }
         journal.note(handle, of: rule, is: record)
     }
 
-    /// Lets a key stay that was just created by a write with NX. Locks are taken that way.
+    /// Lets a key stay that was just created by a write with NX. Locks are taken that way. A key
+    /// that only an owner had made a session is no lock, and this may be its first save.
     mutating func claim(_ key: DatabaseKey) {
-        if let position = changePosition(of: key) { journal.changes[position].isClaimed = true }
+        guard let position = changePosition(of: key) else { return }
+        if let record = journal.changes[position].record,
+            rule(of: key, format(of: record, key)) == nil
+        {
+            return
+        }
+        journal.changes[position].isClaimed = true
     }
 
     /// Whether `endCommand` will remove a key that was just created.
@@ -75,12 +67,54 @@ extension Keyspace {
     }
 
     private func isRevival(_ change: KeyJournal.Change) -> Bool {
-        let active = sessionKeys.rules[change.rule]
-        guard change.isCreation, !change.isClaimed,
-            let mark = active.marks.position(of: change.handle.high)
-        else { return false }
-        return active.end(ofMarkAt: mark) > time
+        change.isCreation && !change.isClaimed && !change.isReused
+            && markTime(of: change.handle, in: database(of: change)) != nil
     }
+
+    private func database(of change: KeyJournal.Change) -> UInt8 {
+        sessionKeys.rules[change.rule].rule.database
+    }
+
+    /// Returns when a key got its mark; `nil` if it has none, or that has ended.
+    private func markTime(of handle: SessionHandle, in database: UInt8) -> MachineTime? {
+        guard let (rule, position) = sessionKeys.mark(of: handle, in: database),
+            sessionKeys.rules[rule].end(ofMarkAt: position) > time
+        else { return nil }
+        return sessionKeys.rules[rule].marks[position].leftAt
+    }
+
+    // MARK: Reused ids
+
+    /// Returns the mark that a reader of this key sees, if its saves may need that.
+    package func reusableMark(named name: UnsafeRawBufferPointer, in database: UInt8)
+        -> MachineTime?
+    {
+        guard sessionKeys.has(.reusedIDs, in: database), SessionFormat.endsInID(name),
+            let rule = sessionKeys.builtInRule(in: database)
+        else { return nil }
+        return markTime(of: sessionKeys.rules[rule].handle(of: ArraySlice(name)), in: database)
+    }
+
+    /// Stores a client's string, unless it is a late save that would replace a newer session.
+    mutating func save(_ set: SetValue, in entry: Entry) {
+        let key = entry.key
+        guard let mark = key.name.withUnsafeBytes({ reusableMark(named: $0, in: key.database) }),
+            SessionFormat.of(key.name, set.value)?.reusesIDs == true,
+            let rule = rule(of: key, .of(key.name, set.value))
+                ?? sessionKeys.builtInRule(in: key.database)
+        else { return store(set.value, in: entry, set.expiry) }
+        let handle = sessionKeys.rules[rule].handle(of: key.name)
+        let isOlder = journal.position(of: handle).map { journal.changes[$0].didExist } ?? true
+        if set.seenMark != mark, entry.record != nil, isOlder {
+            return notePrevented(handle, of: rule)
+        }
+        store(set.value, in: entry, set.expiry)
+        if set.seenMark == mark, let position = journal.position(of: handle) {
+            journal.changes[position].isReused = true
+        }
+    }
+
+    // MARK: Renames
 
     mutating func noteRename(of old: DatabaseKey, to new: DatabaseKey) {
         guard let position = changePosition(of: old) else { return }
@@ -88,8 +122,10 @@ extension Keyspace {
     }
 
     private func changePosition(of key: DatabaseKey) -> Int? {
-        sessionKeys.rule(of: key).flatMap {
-            journal.position(of: sessionKeys.rules[$0].handle(of: key.name))
+        guard !journal.changes.isEmpty else { return nil }
+        // All rules of a database have the same handles.
+        return sessionKeys.rules.first { $0.rule.database == key.database }.flatMap {
+            journal.position(of: $0.handle(of: key.name))
         }
     }
 
@@ -107,71 +143,60 @@ extension Keyspace {
             else {
                 leaveMark(change.handle, of: change.rule, .deleted)
                 if hasRuleCounts { sessionKeys.rules[change.rule].logoutCount &+= 1 }
+                if recognizesSessions {
+                    sessionKeys.rules[change.rule].lastLogout = (UInt64(change.removedBytes), time)
+                }
                 continue
             }
             isSuccessor[next] = true
             leaveMark(change.handle, of: change.rule, .renamed(to: journal.changes[next].handle))
         }
-        for (change, isRenamed) in zip(journal.changes, isSuccessor)
-        where change.isCreation && !isRenamed {
-            if hasRuleCounts { sessionKeys.rules[change.rule].loginCount &+= 1 }
-            journal.report(
-                .created,
-                change.handle,
-                in: sessionKeys.rules[change.rule].rule.database
-            )
+        for (change, isRenamed) in zip(journal.changes, isSuccessor) {
+            guard let record = change.record else { continue }
+            for owner in ownerRecords(of: change.handle) { records.setDeadline(owner, nil) }
+            guard change.isCreation, !isRenamed else { continue }
+            let bytes = memoryBytes(of: record)
+            if hasRuleCounts { sessionKeys.rules[change.rule].countLogin(bytes: bytes, at: time) }
+            journal.report(.created, change.handle, in: database(of: change))
         }
         return journal.events
     }
 
     private mutating func undoRevivals() {
         var names: Set<DatabaseKey> = []
-        for change in journal.changes where !change.didExist {
-            guard let record = change.record,
-                let mark = sessionKeys.rules[change.rule].marks.position(of: change.handle.high)
-            else { continue }
+        for change in journal.changes where !change.didExist && !change.isReused {
+            guard let record = change.record else { continue }
             guard isRevival(change) else {
-                sessionKeys.rules[change.rule].marks.cancel(at: mark)
+                sessionKeys.removeMark(of: change.handle, in: database(of: change))
                 continue
             }
             if publications != nil { names.insert(DatabaseKey(name(of: record))) }
             remove(record)
-            sessionKeys.preventedCount &+= 1
-            sessionKeys.rules[change.rule].preventedCount &+= 1
-            journal.report(
-                .prevented,
-                change.handle,
-                in: sessionKeys.rules[change.rule].rule.database
-            )
+            notePrevented(change.handle, of: change.rule)
         }
         guard !names.isEmpty, let own = publications?[journal.publicationCount...] else { return }
         let kept = own.filter { !$0.isKeyEvent || !names.contains(DatabaseKey($0.message)) }
         publications?.replaceSubrange(journal.publicationCount..., with: kept)
     }
 
-    private mutating func leaveMark(
-        _ handle: SessionHandle,
-        of rule: Int,
-        _ kind: SessionKeyEvent.Kind
-    ) {
-        sessionKeys.rules[rule].marks.append(.init(hash: handle.high, time: time))
-        journal.report(kind, handle, in: sessionKeys.rules[rule].rule.database)
+    private mutating func notePrevented(_ handle: SessionHandle, of rule: Int) {
+        sessionKeys.preventedCount &+= 1
+        sessionKeys.rules[rule].preventedCount &+= 1
+        journal.report(.prevented, handle, in: sessionKeys.rules[rule].rule.database)
     }
 
-    private mutating func noteGap(ifChanged old: SessionKeyRule) {
-        let new = sessionKeys.rules.first { $0.rule.overlaps(old) }
-        guard new?.rule.exemptSuffix != old.exemptSuffix,
-            let scope = sessionKeys.scope(of: old.database)
-        else { return }
-        let handle = sessionKeys.scopes[scope].nextGap
-        sessionKeys.scopes[scope].gapCount &+= 1
-        guard databases[Int(old.database)].index.count > 0 else { return }
-        journal.report(.uncovered, handle, in: old.database)
-    }
-
-    /// The handle of the event that says that keys of a database have lost their rule.
-    package func nextGap(in database: UInt8) -> SessionHandle? {
-        sessionKeys.scope(of: database).map { sessionKeys.scopes[$0].nextGap }
+    /// Marks a key that has ended, and takes its owners from it.
+    mutating func leaveMark(_ handle: SessionHandle, of rule: Int, _ kind: SessionKeyEvent.Kind) {
+        let database = sessionKeys.rules[rule].rule.database
+        // A client that has seen the earlier mark must not take this one for it.
+        let next = markTime(of: handle, in: database)?.advanced(by: Milliseconds(1))
+        let leftAt = recognizesSessions ? max(time, next ?? time) : time
+        sessionKeys.removeMark(of: handle, in: database)
+        sessionKeys.rules[rule].marks.append(.init(hash: handle.high, time: leftAt))
+        var owners = owners(of: handle)
+        for record in ownerRecords(of: handle) { remove(attachment: record) }
+        if case .renamed(let successor) = kind { owners = self.owners(of: successor) }
+        journal.report(kind, handle, in: database, owners: owners)
     }
 
     // MARK: Flushes
@@ -199,12 +224,34 @@ extension Keyspace {
         sessionKeys.scopes[scope].flushed.insert(record, hash: hash(key.name))
     }
 
+    mutating func discardFlushed(namedLike entry: Entry) {
+        guard let scope = sessionKeys.scope(of: entry.key.database) else { return }
+        let flushed = sessionKeys.scopes[scope].flushed.candidates(for: entry.hash)
+        if let namesake = record(named: entry.key.name, hash: entry.hash, among: flushed) {
+            discardFlushed(namesake)
+        }
+    }
+
+    /// Lets an import bring back the keys of its rehearsal, which a flush has ended.
+    mutating func removeMarks(ifEmpty database: UInt8) throws(ErrorReply) {
+        guard recognizesSessions, keyCounts[Int(database)] == 0,
+            let scope = sessionKeys.scope(of: database)
+        else { return }
+        guard sessionKeys.scopes[scope].flushed.isEmpty else {
+            throw .notDone("ERR the database is still being flushed", advice: ". Repeat this soon")
+        }
+        for rule in sessionKeys.rules.indices
+        where sessionKeys.rules[rule].rule.database == database {
+            sessionKeys.rules[rule].marks = MarkQueue()
+        }
+    }
+
     /// Frees a flushed key. Only now does a session key get its mark.
     mutating func discardFlushed(_ record: RecordID) {
         let key = key(of: record)
         if let scope = sessionKeys.scope(of: key.database),
             sessionKeys.scopes[scope].flushed.remove(record, hash: hash(key.name)),
-            let rule = sessionKeys.rule(of: key)
+            let rule = rule(of: key, format(of: record, key))
         {
             records.steps &+= Steps.sessionKey
             leaveMark(sessionKeys.rules[rule].handle(of: key.name), of: rule, .swept)
@@ -225,42 +272,6 @@ extension Keyspace {
     package mutating func sweepSessionKeys() {
         sessionKeys.removeMarks(endedAt: time)
         continueCounting()
-    }
-
-    private mutating func continueCounting() {
-        guard let rule = sessionKeys.rules.firstIndex(where: { $0.nextCounted != .max }) else {
-            return
-        }
-        let start = min(Int(sessionKeys.rules[rule].nextCounted), records.slots)
-        let end = min(start + KeyspaceLimits.flushStepsPerEntry, records.slots)
-        let count = keyCount(of: sessionKeys.rules[rule].rule, in: start..<end)
-        sessionKeys.rules[rule].keyCount += count
-        sessionKeys.rules[rule].nextCounted = end == records.slots ? .max : RecordID(end)
-    }
-
-    func keyCount(of rule: SessionKeyRule, in slots: Range<Int>) -> Int {
-        slots.count { listedKey(RecordID($0)).map(rule.covers) == true }
-    }
-
-    /// Returns the key of a record that is in a database of clients.
-    private func listedKey(_ record: RecordID) -> DatabaseKey? {
-        guard !records.isFree(record), records.kind(record).isKey, !isFlushed(record) else {
-            return nil
-        }
-        let key = key(of: record)
-        return key.database < Database.selectable ? key : nil
-    }
-
-    /// Returns the live key of a record, and if a rule covers it, the handles of the events that
-    /// would end it.
-    package func liveKey(_ record: RecordID) -> (key: DatabaseKey, handles: [SessionHandle])? {
-        guard let key = listedKey(record), !isExpired(record) else { return nil }
-        guard let rule = sessionKeys.rule(of: key), let scope = sessionKeys.scope(of: key.database)
-        else { return (key, []) }
-        return (
-            key,
-            [sessionKeys.rules[rule].handle(of: key.name), sessionKeys.scopes[scope].nextFlush]
-        )
     }
 }
 

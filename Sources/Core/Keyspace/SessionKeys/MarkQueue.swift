@@ -1,6 +1,5 @@
-// The marks of one rule's deleted keys, oldest first. They are no records, because the oldest must
-// go first when the memory is full, and because a mark must be smaller than the key that it
-// replaces.
+// The marks of one rule's deleted keys, oldest first. They are no records, because a mark must be
+// much smaller than the key that it replaces: a logout then always frees memory.
 
 struct MarkQueue: Sendable {
     struct Mark: Sendable {

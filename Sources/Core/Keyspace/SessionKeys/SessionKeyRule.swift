@@ -10,9 +10,13 @@ package struct SessionKeyRule: Equatable, Sendable {
     package var prefix: [UInt8]
     /// Keys that end in this are no sessions, such as their locks. Empty for none.
     package var exemptSuffix: [UInt8] = []
-    /// How long a deleted key stays deleted: longer than any request takes.
-    package var remember = Milliseconds.seconds(300)
+    /// How long a deleted key stays deleted. Zero exempts the keys from being recognized.
+    package var remember = Self.rememberDefault
 
+    /// Longer than any request, upload or socket that holds a session.
+    package static let rememberDefault = Milliseconds.seconds(86_400)
+    /// That of the rule for a database's recognized and attached keys. No other prefix has a star.
+    package static let builtInPrefix = [UInt8(ascii: "*")]
     package static let textBytesMax = 200
     package static let rememberSecondsMax = 30 * 86_400
     /// Each new or deleted key is compared with all rules.
@@ -20,10 +24,16 @@ package struct SessionKeyRule: Equatable, Sendable {
 
     package init(prefix: [UInt8]) { self.prefix = prefix }
 
+    package var isBuiltIn: Bool { prefix.first == UInt8(ascii: "*") }
+
     func covers(_ key: DatabaseKey) -> Bool {
-        key.database == database && key.name.starts(with: prefix)
+        key.database == database && !isBuiltIn && key.name.starts(with: prefix)
             && (exemptSuffix.isEmpty
                 || !key.name.suffix(exemptSuffix.count).elementsEqual(exemptSuffix))
+    }
+
+    func hasSameKeys(as other: SessionKeyRule) -> Bool {
+        exemptSuffix == other.exemptSuffix && (remember == .zero) == (other.remember == .zero)
     }
 
     func overlaps(_ other: SessionKeyRule) -> Bool {

@@ -2,7 +2,8 @@
 //
 //     header   prevented | evicted | n | n x (database | seed | flushed version | flushes)
 //              | n | n x (rule | next counted record | prevented)
-//              | unless all are zero: n x (logins | logouts)
+//              | unless the rest is zero: n x (logins | logouts)
+//              | the same, from level 7 on: for each database: uses | for each rule: last logout
 //     marks    for each: the rule's number | hash u64 | time, or the latest one if it is cancelled
 
 package import Bytes
@@ -27,8 +28,12 @@ extension SessionKeys {
             writer.writeVarint(active.preventedCount)
         }
         let counts = rules.flatMap { [$0.loginCount, $0.logoutCount] }
-        guard counts.contains(where: { $0 > 0 }) else { return }
-        for count in counts { writer.writeVarint(count) }
+        let more =
+            scopes.map { UInt64($0.uses.rawValue) }
+            + rules.flatMap { [$0.lastLogout.bytes, $0.lastLogout.time.millisecondsSince1970] }
+        let words = more.contains { $0 > 0 } ? counts + more : counts
+        guard words.contains(where: { $0 > 0 }) else { return }
+        for word in words { writer.writeVarint(word) }
     }
 
     package mutating func restoreHeader(from reader: inout ByteReader) throws(DecodeError) {
@@ -47,7 +52,8 @@ extension SessionKeys {
             )
         }
         // A split takes the rules of each database from another group.
-        for _ in 0..<(try reader.readCount(limit: SessionKeyRule.countMax * Database.selectable)) {
+        let limit = (SessionKeyRule.countMax + 1) * Database.selectable
+        for _ in 0..<(try reader.readCount(limit: limit)) {
             let rule = try SessionKeyRule(from: &reader)
             guard let scope = scope(of: rule.database) else { throw .invalid("a rule has no seed") }
             var active = ActiveRule(rule: rule, seed: scopes[scope].seed)
@@ -59,6 +65,11 @@ extension SessionKeys {
         for index in rules.indices {
             rules[index].loginCount = try reader.readVarint()
             rules[index].logoutCount = try reader.readVarint()
+        }
+        guard !reader.isAtEnd else { return }
+        for index in scopes.indices { scopes[index].uses = Uses(rawValue: try reader.readUInt8()) }
+        for index in rules.indices {
+            rules[index].lastLogout = try (reader.readVarint(), reader.readTime())
         }
     }
 

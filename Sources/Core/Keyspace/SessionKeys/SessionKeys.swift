@@ -18,6 +18,7 @@ package struct SessionKeys: Sendable {
         /// How often keys may have lost their rule. Their logouts then have no events.
         var gapCount: UInt64 = 0
         var flushed = FlushedKeys()
+        var uses = Uses()
 
         /// The handle of the next flush's event, by which a backup knows a later flush.
         var nextFlush: SessionHandle {
@@ -28,6 +29,16 @@ package struct SessionKeys: Sendable {
         var nextGap: SessionHandle {
             SessionHandle(high: SipHash.hash([UInt8(ascii: "*")], seed: seed), low: gapCount)
         }
+    }
+
+    /// What a database has ever had. Without it, some lookups of marks are not needed.
+    struct Uses: OptionSet, Sendable {
+        let rawValue: UInt8
+
+        /// Any name may have a mark.
+        static var owners: Uses { Uses(rawValue: 1) }
+        /// A key that exists may have one.
+        static var reusedIDs: Uses { Uses(rawValue: 2) }
     }
 
     package struct ActiveRule: Sendable {
@@ -42,6 +53,8 @@ package struct SessionKeys: Sendable {
         /// The keys that clients have created and deleted, from cluster level 5 on.
         package internal(set) var loginCount: UInt64 = 0
         package internal(set) var logoutCount: UInt64 = 0
+        /// The size of the key of the latest logout, and its time, until the next login.
+        var lastLogout = (bytes: UInt64(0), time: MachineTime.zero)
 
         package var markCount: Int { marks.liveCount }
 
@@ -71,6 +84,18 @@ package struct SessionKeys: Sendable {
             return kept
         }
 
+        /// A login that replaces the id deletes a key, and at once creates a larger one. That
+        /// deletion must not pass for a logout, or a site whose logouts delete nothing looks safe.
+        mutating func countLogin(bytes: Int, at time: MachineTime) {
+            loginCount &+= 1
+            if 1..<max(1, UInt64(bytes)) ~= lastLogout.bytes,
+                time.duration(since: lastLogout.time) <= .seconds(1)
+            {
+                logoutCount &-= 1
+            }
+            lastLogout = (0, .zero)
+        }
+
         func end(ofMarkAt position: Int) -> MachineTime {
             marks[position].leftAt?.advanced(by: rule.remember) ?? .zero
         }
@@ -80,8 +105,8 @@ package struct SessionKeys: Sendable {
     package internal(set) var rules: [ActiveRule] = []
     /// The writes that would have brought a key back.
     package internal(set) var preventedCount: UInt64 = 0
-    /// The marks that were removed early, because the memory was full.
-    package internal(set) var evictedCount: UInt64 = 0
+    /// The marks that a `Trim` has removed early, below cluster level 7.
+    var evictedCount: UInt64 = 0
 
     /// Each entry removes so many old marks: about 1 ms.
     private static let marksPerStep = 16_384
@@ -103,6 +128,31 @@ package struct SessionKeys: Sendable {
 
     func rule(of key: DatabaseKey) -> Int? { rules.indices.first { rules[$0].rule.covers(key) } }
 
+    func builtInRule(in database: UInt8) -> Int? {
+        rules.indices.first { rules[$0].rule.database == database && rules[$0].rule.isBuiltIn }
+    }
+
+    func has(_ uses: Uses, in database: UInt8) -> Bool {
+        scope(of: database).map { scopes[$0].uses.contains(uses) } ?? false
+    }
+
+    /// Finds a key's mark, even if it has ended. Another rule may cover the key by now.
+    func mark(of handle: SessionHandle, in database: UInt8) -> (rule: Int, position: Int)? {
+        var found: (rule: Int, position: Int)?
+        for rule in rules.indices where rules[rule].rule.database == database && found == nil {
+            found = rules[rule].marks.position(of: handle.high).map { (rule, $0) }
+        }
+        return found
+    }
+
+    mutating func removeMark(of handle: SessionHandle, in database: UInt8) {
+        guard let (rule, position) = mark(of: handle, in: database) else { return }
+        rules[rule].marks.cancel(at: position)
+    }
+
+    /// Lets the sweep count the keys of a rule again.
+    mutating func recount(_ rule: Int) { (rules[rule].keyCount, rules[rule].nextCounted) = (0, 0) }
+
     mutating func add(_ rule: SessionKeyRule, in new: Scope) throws(ErrorReply) {
         if let other = rules.firstIndex(where: { $0.rule.overlaps(rule) }) {
             guard rules[other].rule.prefix == rule.prefix else {
@@ -112,15 +162,17 @@ package struct SessionKeys: Sendable {
                         + "remove it first"
                 )
             }
-            if rules[other].rule.exemptSuffix != rule.exemptSuffix {
-                rules[other].keyCount = 0
-                rules[other].nextCounted = 0
-            }
+            if !rules[other].rule.hasSameKeys(as: rule) { recount(other) }
             return rules[other].rule = rule
         }
-        guard rules.count < SessionKeyRule.countMax else {
-            throw ErrorReply("ERR there are \(rules.count) rules already; remove one first")
+        let count = rules.count { !$0.rule.isBuiltIn }
+        guard count < SessionKeyRule.countMax else {
+            throw ErrorReply("ERR there are \(count) rules already; remove one first")
         }
+        append(rule, in: new)
+    }
+
+    mutating func append(_ rule: SessionKeyRule, in new: Scope) {
         let known = scope(of: rule.database).map { scopes[$0].seed }
         if known == nil { scopes.append(new) }
         rules.append(ActiveRule(rule: rule, seed: known ?? new.seed))
@@ -133,7 +185,7 @@ package struct SessionKeys: Sendable {
         return rules.count < count
     }
 
-    /// Takes the rules of a database from another group, after its keys were copied, and the marks
+    /// Takes the rules of a database from another group, before its keys are copied, and the marks
     /// of the keys in `slots`.
     package mutating func adopt(
         database: UInt8,
@@ -147,7 +199,8 @@ package struct SessionKeys: Sendable {
                 seed: old.seed,
                 flushedVersion: 0,
                 flushCount: old.flushCount,
-                gapCount: old.gapCount
+                gapCount: old.gapCount,
+                uses: old.uses
             )
         )
         for active in source.rules where active.rule.database == database {
@@ -181,7 +234,7 @@ package struct SessionKeys: Sendable {
     }
 
     /// Removes some of the oldest marks of the rule that has most, while all in these databases
-    /// take more than so many bytes. So one application cannot displace the few marks of another.
+    /// take more than so many bytes. Only entries below cluster level 7 ask for that.
     package mutating func evictMarks(
         beyond bytes: Int,
         in isChosen: (UInt8) -> Bool,

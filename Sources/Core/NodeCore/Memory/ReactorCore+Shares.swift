@@ -114,7 +114,7 @@ extension HistoryBytes {
             }
         }
         var result = HistoryBytes()
-        (result.marks, result.events) = (part(\.marks), part(\.events))
+        result.events = part(\.events)
         (result.tombstones, result.devices) = (part(\.tombstones), part(\.devices))
         return result
     }

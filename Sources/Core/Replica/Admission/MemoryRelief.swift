@@ -1,7 +1,7 @@
 // Decides what gives way to logins when a node or an application is short of memory:
 //
 //     what                            keeps, of the limit
-//     events, marks of session keys   a sixteenth each: a logout is still reported, and final
+//     events                          a sixteenth: a logout is still reported
 //     tombstones, known devices       half of that each, and what `Trim` must never remove
 //     the marks of an import          an eighth; then the import ends, and can bring no key back
 //
@@ -16,7 +16,7 @@ extension HistoryBytes {
     /// What all groups together keep within a limit.
     package init(keptIn limit: Int) {
         self.init()
-        (marks, events, tombstones, devices) = (limit / 16, limit / 16, limit / 32, limit / 32)
+        (events, tombstones, devices) = (limit / 16, limit / 32, limit / 32)
     }
 }
 
@@ -53,7 +53,13 @@ struct MemoryRelief: Sendable {
         for allowance in order where search == nil {
             let kept = parts[allowance.scope?.id] ?? HistoryBytes(keptIn: allowance.limit)
             let history = machine.history(of: allowance.scope)
-            if let trim = Self.trim(history, of: allowance, keeping: kept, machine) {
+            let events = Self.surplus(
+                of: history.events,
+                keeping: max(kept.events, Self.keptBytesMin)
+            )
+            if events > 0 {
+                var trim = Trim()
+                trim.eventBytes = history.events - events
                 return .trim(trim)
             }
             if tick >= nextSearchTick(of: allowance) {
@@ -84,24 +90,6 @@ struct MemoryRelief: Sendable {
     /// Returns how much of a kind goes now. Small amounts are not worth an entry.
     private static func surplus(of bytes: Int, keeping kept: Int) -> Int {
         bytes - bytes / 8 > kept ? bytes / 8 : 0
-    }
-
-    private static func trim(
-        _ history: HistoryBytes,
-        of allowance: Allowance,
-        keeping kept: HistoryBytes,
-        _ machine: borrowing StateMachine
-    ) -> Trim? {
-        // A flush leaves many marks, but frees more than they take.
-        let flushed = machine.keyspace.isFlushing ? allowance.own / 3 : 0
-        let marks = surplus(of: history.marks, keeping: max(kept.marks, keptBytesMin, flushed))
-        let events = surplus(of: history.events, keeping: max(kept.events, keptBytesMin))
-        guard marks + events > 0 else { return nil }
-        var trim = Trim()
-        trim.databases = (allowance.scope ?? .whole).databases
-        if marks > 0 { trim.markBytes = history.marks - marks }
-        if events > 0 { trim.eventBytes = history.events - events }
-        return trim
     }
 
     private mutating func beginSearch(

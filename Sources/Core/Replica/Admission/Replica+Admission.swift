@@ -2,6 +2,7 @@
 // follower redirects it. If there is no leader, or the leader is transferring its leadership or
 // raising its group to the floor, the request waits in a queue (it is parked).
 
+import Bytes
 import HoldfastWire
 import Keyspace
 import RaftCore
@@ -38,7 +39,9 @@ extension Replica {
         into effects: inout ReplicaEffects
     ) {
         switch request {
-        case .write(let command):
+        case .write(var command):
+            // The previous release cannot read these, and has no attached keys.
+            if machine.level < .latest { command.databases = .all }
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             // With a limit on memory, a follower may only be waiting for its snapshot.

@@ -20,8 +20,16 @@ extension ClientState {
         case local(LocalCommand)
     }
 
-    /// Gives a command on keys the plan that its row asks for.
+    /// Gives a command the plan that its row asks for.
     func prepare(_ request: ClientRequest, of command: CommandSpec) {
+        if command.row.traits.contains(.asksAllGroups), case .keyed(let step) = request.operation {
+            request.plan = SubjectPlan(step, request.frame, reader, groupCount: node.groupCount)
+            if request.plan != nil { (request.rule.isExclusive, request.rule.slot) = (true, nil) }
+        } else if SeenMarks.isRead(request.frame, of: command),
+            case .keyed(let step) = request.operation
+        {
+            _ = planReadOfMark(step, for: request)
+        }
         guard command.handling == .message || command.handling == .pop || node.expireSlack > 0,
             case .keyed(let keyed) = request.operation, let call = keyed.action.call
         else { return }
@@ -49,6 +57,22 @@ extension ClientState {
         if !request.rule.isWrite, call.keyPositions.underestimatedCount == 1 {
             request.rule.key = call.key.map { Self.hash(ofKey: $0.name) }
         }
+    }
+
+    /// Lets a read of a session also read its mark. Returns the step to run.
+    func planReadOfMark(_ read: KeyedOperation, for request: ClientRequest) -> KeyedOperation {
+        guard request.returnsMark || node.level.hasSeenMarks && !isFromNode,
+            let step = read.readingMark
+        else { return read }
+        request.plan = MappedStep(step) {
+            [frame = request.frame, returnsMark = request.returnsMark] in
+            guard case .array(let pair) = $0, pair.count == 2, case .integer(let mark) = pair[0]
+            else { return $0 }
+            guard mark > 0, pair[1].asError == nil else { return pair[1] }
+            if !returnsMark { self.seenMarks.record(UInt64(mark), readBy: frame) }
+            return returnsMark ? $0 : pair[1]
+        }
+        return step
     }
 
     static func hash(ofKey name: ArraySlice<UInt8>) -> Int {

@@ -73,6 +73,7 @@ package final class ClientState {
     package internal(set) var hasMissedLogin = false
     /// Whether a `ProxyWrite` has got UNAVAILABLE.
     var hasReturnedWrite = false
+    var seenMarks = SeenMarks()
 
     package init(
         _ principal: Principal,
@@ -118,7 +119,7 @@ package final class ClientState {
         logIn(as: nil)
         version = .two
         (name, nodeName) = ([], nil)
-        (application, selectedDatabase) = (.default, 0)
+        (application, selectedDatabase, seenMarks) = (.default, 0, SeenMarks())
         transaction = ClientTransaction()
     }
 
@@ -167,9 +168,11 @@ package final class ClientState {
     ) -> Admission {
         var frame = frame
         var once: ProxyWrite?
+        var proxysMark: UInt64?
         do throws(ErrorReply) {
             if principal.port == .standalone {
                 once = try ProxyWrite(opening: &frame, at: now, origin)
+                proxysMark = SeenMarks.open(&frame)
             }
             let envelope =
                 principal.port == .cluster && isFromNode ? try Envelope(opening: &frame) : nil
@@ -191,21 +194,20 @@ package final class ClientState {
             let scope = scope(of: command)
             if mayLookUp, once == nil, let lookup = reader.lookup(frame, of: command, in: scope) {
                 let request = ClientRequest(lookup, frame, command, tick: node.ticks, at: now)
+                request.returnsMark = proxysMark != nil
                 if node.expireSlack > 0, command.usesKeys {
                     request.rule.key = Self.hash(ofKey: frame.bytes(1)[...])
                 }
                 return .run(request)
             }
             var operation = try reader.read(frame, of: command, in: scope)
+            if let mark = proxysMark ?? seenMarks.mark(for: frame, of: command),
+                case .keyed(let save) = operation
+            {
+                operation = .keyed(save.naming(mark: mark))
+            }
             if isSubscriber, version == .two {
-                guard let allowed = operation.forSubscriber(frame, command) else {
-                    throw ErrorReply(
-                        "ERR Can't execute '\(CommandTable.names[command.number])': only "
-                            + "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
-                            + "in this context"
-                    )
-                }
-                operation = allowed
+                operation = try operation.forSubscriber(frame, command)
             }
             guard category == .client || mayExceedLimit(operation, command.access) else {
                 return refuse(.tooManyClients, closes: true)
@@ -218,6 +220,7 @@ package final class ClientState {
             }
             if envelope != nil { request.envelope = envelope }
             if once != nil { request.once = once }
+            request.returnsMark = proxysMark != nil
             // The node that has forwarded a request runs its plan.
             if !isFromNode { prepare(request, of: command) }
             return .run(request)
@@ -312,16 +315,23 @@ extension Operation {
     }
 
     /// In RESP2 a reply could be taken for a message, so a subscriber may send only a few commands.
-    fileprivate func forSubscriber(_ frame: RequestFrame, _ command: CommandSpec) -> Operation? {
+    fileprivate func forSubscriber(_ frame: RequestFrame, _ command: CommandSpec) throws(ErrorReply)
+        -> Operation
+    {
         switch self {
         case .local(.subscription(.add)), .local(.subscription(.remove)), .local(.quit),
             .local(.reset):
-            self
+            return self
         case _ where command.row.traits.contains(.pings):
-            .local(
+            return .local(
                 .reply(.array([.text("pong"), .bulk(frame.count > 1 ? frame.bytes(1)[...] : [])]))
             )
-        default: nil
+        default:
+            throw ErrorReply(
+                "ERR Can't execute '\(CommandTable.names[command.number])': only "
+                    + "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
+                    + "context"
+            )
         }
     }
 }

@@ -210,7 +210,7 @@ extension Dispatcher {
             step.ticket?.state = .inDoubt
             retry(step, of: request, hasMissedLeader: true)
         // Another group has the level already, and this one is about to follow.
-        case .oldLevel where step.ticket != nil && !isOverdue:
+        case .oldLevel where step.ticket != nil && !isOverdue && node.level == .latest:
             retry(step, of: request, hasMissedLeader: true)
         case .unknown, .oldLevel, .unnumbered, .unconfirmed, .unavailable, .refused:
             finish(step, of: request, with: result)

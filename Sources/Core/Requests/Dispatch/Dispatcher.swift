@@ -174,12 +174,16 @@ package final class Dispatcher {
         {
             return
         }
-        run(lookup.step(request.frame, node.reader), for: request)
+        run(operation(of: lookup, request), for: request)
+    }
+
+    private func operation(of lookup: Lookup, _ request: ClientRequest) -> KeyedOperation {
+        state.planReadOfMark(lookup.step(request.frame, node.reader), for: request)
     }
 
     /// Turns a lookup that has waited at its group into a step that has done so.
     func convert(_ lookup: Lookup, of request: ClientRequest) -> GroupRequest {
-        let step = newStep(lookup.step(request.frame, node.reader), of: request, tick: request.tick)
+        let step = newStep(operation(of: lookup, request), of: request, tick: request.tick)
         request.step = step
         return groupRequest(step.operation.action, for: step, of: request)
     }

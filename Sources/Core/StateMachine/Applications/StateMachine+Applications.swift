@@ -60,33 +60,74 @@ extension Command {
         default: nil
         }
     }
+
+    /// The databases whose attached keys the command can end: those of its application, which a
+    /// group does not know.
+    package var databases: DatabaseSet {
+        get {
+            switch self {
+            case .revoke(let revoke): revoke.databases
+            case .revokeAll(let revoke): revoke.databases
+            case .forget(let forget): forget.databases
+            case .forwarded(let command, _): command.databases
+            default: .all
+            }
+        }
+        set {
+            switch self {
+            case .revoke(let revoke): self = .revoke(with(revoke, \.databases, newValue))
+            case .revokeAll(let revoke): self = .revokeAll(with(revoke, \.databases, newValue))
+            case .forget(let forget): self = .forget(with(forget, \.databases, newValue))
+            case .forwarded(let command, let id):
+                self = .forwarded(with(command, \.databases, newValue), id)
+            default: break
+            }
+        }
+    }
+}
+
+private func with<Fields, Value>(
+    _ fields: Fields,
+    _ path: WritableKeyPath<Fields, Value>,
+    _ value: Value
+) -> Fields {
+    var fields = fields
+    fields[keyPath: path] = value
+    return fields
 }
 
 extension ByteReader {
+    mutating func readCommandInDatabases() throws(DecodeError) -> Command {
+        let databases = DatabaseSet(bits: try readUInt16())
+        // Check the tag before decoding, or commands could be nested without limit.
+        var lookahead = self
+        let tag = try lookahead.readUInt8()
+        guard tag < CommandTag.inDatabases.rawValue, tag != CommandTag.limited.rawValue else {
+            throw .unknownTag(tag)
+        }
+        let command = with(try Command(from: &self), \.databases, databases)
+        guard command.databases != .all else { throw .unknownTag(tag) }
+        return command
+    }
+
     mutating func readCommandOfApplication() throws(DecodeError) -> Command {
         let id = try ApplicationID(from: &self)
         guard id != .default else { throw .invalid("the default application has no prefix") }
-        func with<Fields>(_ fields: Fields, _ path: WritableKeyPath<Fields, ApplicationID>)
-            -> Fields
-        {
-            var fields = fields
-            fields[keyPath: path] = id
-            return fields
-        }
         let tag = try readUInt8()
         switch CommandTag(rawValue: tag) {
         case .create, .create3:
             let level: ClusterLevel = tag == CommandTag.create.rawValue ? .first : .third
-            return .create(with(try CreateSession(from: &self, at: level), \.application))
+            return .create(with(try CreateSession(from: &self, at: level), \.application, id))
         case .revoke, .revoke3:
             let level: ClusterLevel = tag == CommandTag.revoke.rawValue ? .first : .third
-            return .revoke(with(try RevokeSession(from: &self, at: level), \.application))
+            return .revoke(with(try RevokeSession(from: &self, at: level), \.application, id))
         case .revokeAll, .revokeAll6:
             let level: ClusterLevel = tag == CommandTag.revokeAll.rawValue ? .first : .sixth
-            return .revokeAll(with(try RevokeSubject(from: &self, at: level), \.application))
+            return .revokeAll(with(try RevokeSubject(from: &self, at: level), \.application, id))
         case .changeSubject:
-            return .changeSubject(with(try ChangeSubject(from: &self), \.application))
-        case .forget: return .forget(with(try ForgetSubject(from: &self), \.application))
+            return .changeSubject(with(try ChangeSubject(from: &self), \.application, id))
+        case .forget, .forgetKeys:
+            return .forget(with(try ForgetSubject(from: &self, tag: tag), \.application, id))
         default: throw .unknownTag(tag)
         }
     }

@@ -78,8 +78,8 @@ struct EventOutline {
     let reason: UnsafeRawBufferPointer
     fileprivate let subject: UnsafeRawBufferPointer
 
-    func isSessionEvent(of expected: ArraySlice<UInt8>, in application: ApplicationID) -> Bool {
-        kind.isSessionEvent && owner == EventOwner(application) && subject.count == expected.count
+    func isSessionEvent(of expected: ArraySlice<UInt8>, in scope: ApplicationScope) -> Bool {
+        kind.isSessionEvent && owner.isIn(scope) && subject.count == expected.count
             && expected.withUnsafeBytes { $0.bytes.isEqual(to: subject.bytes) }
     }
 }
@@ -212,7 +212,7 @@ extension EventLog {
     func newest(
         _ limit: Int,
         of subject: ArraySlice<UInt8>,
-        in application: ApplicationID,
+        in scope: ApplicationScope,
         before end: EventID?
     ) -> [SessionEvent] {
         let (hash, end) = (SubjectFilter.hash(subject), end ?? EventID(index: .max, ordinal: 0))
@@ -220,18 +220,18 @@ extension EventLog {
             chunks[$0].firstID < end && chunks[$0].subjects.mayContain(hash)
         }
         return newest(limit, in: numbers) {
-            $0.id < end && $0.isSessionEvent(of: subject, in: application)
+            $0.id < end && $0.isSessionEvent(of: subject, in: scope)
         }
     }
 
     /// Returns the numbers of the chunks that have an event of the subject, or an address without
     /// a subject.
-    func chunksToErase(for subject: ArraySlice<UInt8>, in application: ApplicationID) -> [Int] {
+    func chunksToErase(for subject: ArraySlice<UInt8>, in scope: ApplicationScope) -> [Int] {
         let hash = SubjectFilter.hash(subject)
         return chunks.indices.filter { number in
             chunks[number].subjects.hasAddressWithoutSubject
                 || chunks[number].subjects.mayContain(hash)
-                    && !chunks[number].find { $0.isSessionEvent(of: subject, in: application) }
+                    && !chunks[number].find { $0.isSessionEvent(of: subject, in: scope) }
                         .isEmpty
         }
     }

@@ -97,7 +97,19 @@ extension Command {
     /// The lowest level at which a leader may log the command. A command that the previous release
     /// cannot read needs `.latest`.
     package var level: ClusterLevel {
-        if case .raiseLevel(let level) = withoutAuditWrapper { level } else { .floor }
+        switch self {
+        case .raiseLevel(let level): level
+        case .audited(let command, _), .forwarded(let command, _), .limited(let command, _):
+            command.level
+        case .call(let call): call.isNew ? .latest : .floor
+        case .patch(let patch): patch.call.isNew ? .latest : .floor
+        case .transaction(let transaction), .script(let transaction, _):
+            transaction.calls.contains(where: \.isNew) ? .latest : .floor
+        case .forget(let forget) where !forget.isInOwnGroup: .latest
+        case .revoke, .revokeAll, .forget: databases == .all ? .floor : .latest
+        case .sessionKeys(.add(let rule, _)): rule.remember == .zero ? .latest : .floor
+        default: .floor
+        }
     }
 }
 
@@ -144,6 +156,9 @@ enum CommandTag: UInt8 {
     case sessionKeys = 42
     case patch = 43
     case revokeAll6 = 44
+    case forgetKeys = 45
+    /// A set of databases, and a command that can end their attached keys.
+    case inDatabases = 46
     case time = 64
     case attest = 65
     case raiseLevel = 66
@@ -161,8 +176,11 @@ enum CommandTag: UInt8 {
 extension Command {
     /// Appends this command's bytes.
     package func encode(into writer: inout ByteWriter) {
-        if let application, application != .default {
-            writer.write(.ofApplication) { $0.write(application.number) }
+        if let application {
+            if databases != .all { writer.write(.inDatabases) { $0.write(databases.bits) } }
+            if application != .default {
+                writer.write(.ofApplication) { $0.write(application.number) }
+            }
         }
         switch self {
         case .create(let fields):
@@ -180,7 +198,8 @@ extension Command {
             writer.write(fields.level == .first ? .rotate : later, fields.encode)
         case .refresh(let fields): writer.write(.refresh, fields.encode)
         case .bind(let fields): writer.write(.bind, fields.encode)
-        case .forget(let fields): writer.write(.forget, fields.encode)
+        case .forget(let fields):
+            writer.write(fields.isInOwnGroup ? .forget : .forgetKeys, fields.encode)
         case .visit(let visits): writer.write(.visit, visits) { $1.encode(into: &$0) }
         case .handOver(let fields): writer.write(.handOver, fields.encode)
         case .adopt(let fields): writer.write(.adopt, fields.encode)
@@ -266,6 +285,7 @@ extension Command {
             )
         case .keepTogether: self = .keepTogether
         case .sessionKeys: self = .sessionKeys(try .init(from: &reader))
+        case .inDatabases: self = try reader.readCommandInDatabases()
         case .ofApplication: self = try reader.readCommandOfApplication()
         case .applications: self = .applications(try .init(from: &reader))
         case .endApplication: self = .endApplication(try .init(from: &reader))
@@ -285,7 +305,7 @@ extension Command {
             self = .visit(
                 try reader.readList(limit: Limits.handlesPerTouch, bytesMin: 18, Visit.init)
             )
-        case .forget: self = .forget(try .init(from: &reader))
+        case .forget, .forgetKeys: self = .forget(try .init(from: &reader, tag: byte))
         case .report: self = .report(try reader.readReport())
         case .time: self = .time
         case .raiseLevel: self = .raiseLevel(ClusterLevel(rawValue: try reader.readUInt8()))

@@ -9,7 +9,6 @@ package struct HistoryBytes: Equatable, Sendable {
     package var tombstones = 0
     package var devices = 0
     package var events = 0
-    package var marks = 0
 
     package init() {}
 }
@@ -24,7 +23,6 @@ extension StateMachine {
             history.devices += counts.deviceBytes
         }
         history.events = scope == nil ? events.byteCount : 0
-        history.marks = keyspace.sessionKeys.memoryBytes(in: (scope ?? .whole).databases.contains)
         return history
     }
 
@@ -40,7 +38,8 @@ extension StateMachine {
             $0 + $1.sessions.bytes - $1.sessions.count * Limits.subjectOverheadBytes
         }
         let others = [
-            old.tombstones, old.devices, old.events, old.marks + keyspace.importMarkBytes,
+            old.tombstones, old.devices, old.events,
+            keyspace.sessionKeys.memoryBytes + keyspace.importMarkBytes,
             records.free.count * KeyspaceLimits.freeSlotBytes,
         ]
         return [sessions, memoryBytes - others.reduce(sessions, +)] + others

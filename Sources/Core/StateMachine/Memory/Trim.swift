@@ -1,5 +1,5 @@
-// Frees history, so that logins have room: events, marks of session keys, tombstones and known
-// devices. A leader chooses what goes (`MemoryRelief`), and the state machine checks each record.
+// Frees history, so that logins have room: events, tombstones and known devices.
+// A leader chooses what goes (`MemoryRelief`), and the state machine checks each record.
 //
 // An id without its tombstone is unknown, so it stays refused. A tombstone must never go
 //   - in its first ten minutes: a late retry of the login could create its session again,
@@ -10,11 +10,11 @@ import Bytes
 package import Keyspace
 
 package struct Trim: Equatable, Sendable {
-    /// The sizes beyond which the oldest marks and events go.
-    package var markBytes = Int.max
+    /// The size beyond which the oldest events go.
     package var eventBytes = Int.max
-    /// The databases of those marks.
-    package var databases = DatabaseSet.all
+    /// The same for the marks of session keys in these databases. Only old entries have that.
+    var markBytes = Int.max
+    var databases = DatabaseSet.all
     /// Tombstones, and records of devices.
     package var records: [RecordID] = []
     /// A record of a later date stays: its number was reused, or its subject has logged in.

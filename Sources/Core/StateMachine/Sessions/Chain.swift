@@ -20,7 +20,8 @@ extension StateMachine {
         case .tombstone:
             let next = TombstoneView(payload: payload).link
             return next?.rotatedSequence == link.sequence && !isExpired(record) ? record : nil
-        case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices: return nil
+        case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices, .attachment:
+            return nil
         }
     }
 

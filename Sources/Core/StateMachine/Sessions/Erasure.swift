@@ -26,7 +26,7 @@ extension StateMachine {
     func deadline(of record: RecordID) -> MachineTime? {
         let payload = records.payload(record)
         return switch records.kind(record) {
-        case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices:
+        case .value, .string, .hash, .set, .list, .member, .remains, .agent, .devices, .attachment:
             records.deadline(record)
         case .session: SessionView(payload: payload).deadline
         case .tombstone: TombstoneView(payload: payload).tail.deadline ?? records.deadline(record)

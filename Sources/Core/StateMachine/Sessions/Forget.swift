@@ -10,6 +10,11 @@ package struct ForgetSubject: Equatable, Sendable {
     package var subject: ArraySlice<UInt8>
     var actor: ArraySlice<UInt8>
     package var application = ApplicationID.default
+    package var databases = DatabaseSet.all
+    /// `false` in the other groups, which have only attached keys and do not report the erasure.
+    package var isInOwnGroup = true
+
+    var scope: ApplicationScope { ApplicationScope(id: application, databases: databases) }
 
     fileprivate static let note = RevocationNote(reason: ArraySlice("forgotten".utf8))
 
@@ -22,7 +27,8 @@ package struct ForgetSubject: Equatable, Sendable {
         writer.writeLengthPrefixed(actor)
     }
 
-    init(from reader: inout ByteReader) throws(DecodeError) {
+    init(from reader: inout ByteReader, tag: UInt8) throws(DecodeError) {
+        isInOwnGroup = tag == CommandTag.forget.rawValue
         subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
         actor = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
     }
@@ -36,14 +42,17 @@ extension StateMachine {
             revoke(record, ForgetSubject.note, at: time)
             anonymize(tombstone: record)
         }
+        let keys = keyspace.attachments(of: forget.subject, in: forget.databases.numbers)
+        // A reason would tell a key's other owners of the erasure.
+        let count = live.count + end(keys, RevocationNote())
         if let record = devicesRecord(of: forget.subject, in: application) {
             removeDevices(in: record)
         }
-        let chunks = events.chunksToErase(for: forget.subject, in: application)
+        let chunks = events.chunksToErase(for: forget.subject, in: forget.scope)
         records.steps &+= EventLog.steps(changing: chunks.count)
         var handles: [SessionHandle] = []
         events.change(chunks) { event in
-            guard event.kind.isSessionEvent, event.owner == owner else { return }
+            guard event.kind.isSessionEvent, event.owner.isIn(forget.scope) else { return }
             // An event that has lost its subject may be this subject's.
             if event.subject.isEmpty { event.ip = [] }
             guard event.subject == forget.subject else { return }
@@ -60,12 +69,13 @@ extension StateMachine {
                 anonymize(tombstone: record)
             }
         }
+        guard forget.isInOwnGroup else { return .revoked(count) }
         let requester = Requester(user: forget.actor, address: [])
         var event = SessionEvent(.forgotten, of: forget.subject, by: requester)
-        (event.owner, event.count) = (owner, UInt64(live.count))
+        (event.owner, event.count) = (owner, UInt64(count))
         report([event])
         signals.forgotten &+= 1
-        return .revoked(live.count)
+        return .revoked(count)
     }
 
     /// Erases a tombstone's note, and keeps a later use of its id out of the events.

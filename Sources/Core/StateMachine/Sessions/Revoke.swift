@@ -31,6 +31,10 @@ package struct RevokeSession: Equatable, Sendable {
     package var subject: ArraySlice<UInt8>?
     package var note: RevocationNote
     package var application = ApplicationID.default
+    package var databases = DatabaseSet.all
+
+    /// Whether the handle may be that of an attached key, which has no id.
+    package var isByHandle: Bool { digest == nil && family == nil }
 
     package init(
         handle: SessionHandle,
@@ -74,6 +78,7 @@ package struct RevokeSubject: Equatable, Sendable {
     package var condition: SessionField?
     package var note: RevocationNote
     package var application = ApplicationID.default
+    package var databases = DatabaseSet.all
 
     package init(
         subject: ArraySlice<UInt8>,
@@ -125,14 +130,20 @@ extension StateMachine {
             return .revoked(0)
         }
         // A logout with a rotated id ends the current session.
-        guard let record = liveSession(of: revoke.handle) else { return .revoked(0) }
+        guard let record = liveSession(of: revoke.handle) else {
+            let owners = keyspace.owners(of: revoke.handle).filter {
+                revoke.databases.contains($0.key.database)
+                    && $0.subject == revoke.subject ?? $0.subject
+            }
+            return .revoked(end(Array(owners.prefix(1)), revoke.note))
+        }
         let session = SessionView(payload: records.payload(record))
         guard session.application == revoke.application,
             revoke.subject.map({ $0 == session.subject }) != false
         else { return .revoked(0) }
         self.revoke(record, revoke.note, at: time)
         // Without a secret, the request comes from elsewhere: the device may be lost.
-        if revoke.digest == nil, revoke.family == nil {
+        if revoke.isByHandle {
             withdrawLevels(
                 in: devicesRecord(of: session.subject, in: session.application),
                 where: session.mayUse
@@ -163,6 +174,8 @@ extension StateMachine {
             revoked += 1
         }
         guard revoke.condition == nil else { return .revoked(revoked) }
+        let keys = keyspace.attachments(of: revoke.subject, in: revoke.databases.numbers)
+        revoked += end(keys.filter { $0.handle != revoke.except }, revoke.note)
         withdrawLevels(in: devicesRecord(of: revoke.subject, in: revoke.application)) {
             $0 != keptDevice
         }

@@ -103,7 +103,7 @@ package struct SnapshotDecoder: Sendable {
         guard machine.keyspace.areMembersOwned else {
             throw .invalid("members do not match their keys")
         }
-        machine.keyspace.restoreMemoryCounts()
+        machine.keyspace.restoreCounts()
         guard machine.events.isFullyRestored else { throw .invalid("events are missing") }
         guard machine.digest == digest else { throw .invalid("state digest mismatch") }
         return machine
@@ -300,7 +300,7 @@ extension StateMachine {
     ) throws(DecodeError) -> UInt64? {
         guard let kind = RecordKind(rawValue: payload[0]) else { throw .unknownTag(payload[0]) }
         switch kind {
-        case .value, .string, .hash, .set, .list, .member, .remains:
+        case .value, .string, .hash, .set, .list, .member, .remains, .attachment:
             try keyspace.restore(payload, kind, deadline: deadline)
             return nil
         case .agent:

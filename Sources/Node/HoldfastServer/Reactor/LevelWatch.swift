@@ -13,6 +13,7 @@ import PeerWire
 import RaftCore
 import Replica
 import Requests
+import StateMachine
 
 struct LevelWatch {
     private var checkedAt = MonotonicClock.now()
@@ -28,7 +29,7 @@ struct LevelWatch {
         let level = node.admissions.level
         let isDue = level == .latest || level >= .floor && advance(node, to: now)
         reactor.reactors.execute { other in
-            other.view.level = max(.floor, level)
+            other.view.level = max(other.view.level, level)
             for case let group? in other.core.groups { group.replica.isRiseDue = isDue }
         }
     }
@@ -42,6 +43,14 @@ struct LevelWatch {
         // After a failure the next check tries again, and the log's writes report the disk.
         if node.rise.needsStoring { node.snapshots.perform { try? node.rise.store() } }
         return isDue
+    }
+}
+
+extension Reactor {
+    /// Passes a group's rise to all reactors at once: the next read of a session must see its mark.
+    func publishLevel(of group: LocalGroup) {
+        let level = group.replica.machine.level
+        if level > view.level { reactors.execute { $0.view.level = max($0.view.level, level) } }
     }
 }
 

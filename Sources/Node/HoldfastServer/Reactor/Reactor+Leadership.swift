@@ -69,6 +69,7 @@ extension Reactor {
             status.leader = group.replica.leaderHint
             status.term = max(status.term, core.directory[group.id].hintTerm)
         }
+        publishLevel(of: group)
         // Users first: `holdfast users` concludes from the board that logins use the new list.
         publishUsers(of: group)
         core.directory = node.board.update(group.id, status)

@@ -55,7 +55,7 @@ struct GroupStatus: Sendable {
     var events = [UInt64](repeating: 0, count: eventKinds.count)
 
     static let eventKinds = [
-        "created", "revoked", "evicted", "expired", "rotated", "revival-prevented", "mark-evicted",
+        "created", "revoked", "evicted", "expired", "rotated", "revival-prevented",
         "moved", "two-places", "new-device", "forgotten",
     ]
 
@@ -75,7 +75,7 @@ extension StateMachine {
         let (all, keys) = (counters, keyspace.sessionKeys)
         return [
             all.created, all.revoked, all.evicted, all.sessionsExpired, all.rotated,
-            keys.preventedCount, keys.evictedCount,
+            keys.preventedCount,
             signals.moved, signals.twoPlaces, signals.newDevices, signals.forgotten,
         ]
     }

@@ -40,7 +40,7 @@ const databaseTable = new PagedTable("databases", ["Database", "Application", "K
 /** The latest rules for session keys. */
 let keyRules = [];
 
-/** Counts as the overview does: with the keys that a rule covers. */
+/** Counts as the overview does: with the session keys. */
 const sessionsOf = (app) =>
   keyRules.filter((rule) => app.databases.includes(rule.database)).reduce((sum, rule) => sum + rule.keys, app.sessions);
 
@@ -70,9 +70,9 @@ async function refreshApplications() {
   setText("databases-note", usage.databases.length === 0 ? "No database has keys." : "");
 }
 
-const ruleTable = new PagedTable("rules", ["Prefix", "Database", "Keys", "Logins", "Logouts", "Note"], (rule) => [
-  rule.prefix, rule.database, exact(rule.keys), exact(rule.logins ?? 0), exact(rule.logouts ?? 0),
-  rule.warning ? element("span", rule.warning, { class: "warning" }) : "",
+const ruleTable = new PagedTable("rules", ["Prefix", "Database", "Keys", "Logins", "Logouts", "Prevented", "Note"], (rule) => [
+  rule.prefix === "*" ? "recognized or attached" : rule.prefix, rule.database, exact(rule.keys), exact(rule.logins ?? 0), exact(rule.logouts ?? 0),
+  exact(rule.prevented), rule.warning ? element("span", rule.warning, { class: "warning" }) : "",
 ]);
 
 async function refreshRules() {
@@ -80,7 +80,7 @@ async function refreshRules() {
     keyRules = await ask("dashboard/rules");
     if (usage) applicationTable.show(usage.apps);
     ruleTable.show(keyRules);
-    setText("rules-note", keyRules.length === 0 ? "None. 'holdfast session-keys add' makes a middleware's logouts final." : "");
+    setText("rules-note", keyRules.length === 0 ? "No key counts as a session yet." : "");
   } catch (error) {
     ruleTable.show([]);
     setText("rules-note", `Unknown: ${error.message}.`);

@@ -37,8 +37,8 @@ function lastPlace({ places, "last-place": label, "last-ip": address }) {
 
 const sessionHeads = ["Logged in", "Last used", "Login from", "Last place", "Agent", "Device", "Level", "Policy", "Session", ""];
 const sessionTable = new PagedTable("sessions", sessionHeads, (session) => [
-  moment(session["logged-in-at"]), moment(session["last-used-at"]), session.ip, lastPlace(session),
-  session.agent, session.device, withDetail(session.aal || "–", session.amr), session.policy,
+  moment(session["logged-in-at"]), session.attached ? "–" : moment(session["last-used-at"]), session.ip, lastPlace(session),
+  session.agent, session.device, withDetail(session.aal || "–", session.amr), session.attached ? "attached key" : session.policy,
   shortHandle(session.handle), endButton("found", listedOwner, session.handle),
 ]);
 

@@ -51,7 +51,7 @@ package struct Restore {
         fileprivate var withoutSession = 0
         /// Those of them that have ended session keys.
         fileprivate var keyHandles: Set<SessionHandle> = []
-        /// Keys that no rule of session keys covers.
+        /// Keys that do not count as sessions.
         package var uncoveredKeys = 0
         package var uncoveredDatabases: Set<UInt8> = []
         /// Identifies the restored state; it must be the same on all nodes of the cluster.

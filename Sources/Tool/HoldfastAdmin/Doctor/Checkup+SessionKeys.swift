@@ -5,6 +5,15 @@ import Sealing
 
 extension Checkup {
     mutating func checkKeys() {
+        if facts.status.pendingUpgrade != nil, !facts.uncovered.isEmpty {
+            return add(
+                .sessions,
+                "No session key is recognized before the upgrade ends, so a slow request can undo "
+                    + "a logout that no rule covers",
+                "If you will not return to the previous release",
+                .tool("upgrade finalize")
+            )
+        }
         let largest = facts.uncovered.sorted { ($1.count, $0.prefix) < ($0.count, $1.prefix) }
         for keys in largest.prefix(20) {
             let (start, prefix) = ("Database \(keys.database) has", keys.prefix.shellWord)
@@ -23,11 +32,13 @@ extension Checkup {
             let (problem, remedy): (String, String)
             if let preset = keys.preset {
                 if preset.prefix == keys.prefix { choice = "--preset \(preset.names[0])" }
-                problem = "keys like the sessions of \(preset.names[0]), and no rule: \(risk)"
+                problem =
+                    "keys like the sessions of \(preset.names[0]), which nothing covers: \(risk)"
                 remedy = preset.note.map { "First \($0). " } ?? ""
             } else {
                 problem =
-                    "\(keys.count) keys that begin with \(prefix), and no rule: if they are "
+                    "\(keys.count) keys that begin with \(prefix), which nothing covers: if they "
+                    + "are "
                     + "sessions, \(risk)"
                 remedy = "If they are none, say so with --other-keys \(prefix). "
             }
@@ -42,11 +53,10 @@ extension Checkup {
 
     mutating func checkRules() {
         guard let stored = facts.stored else { return }
-        for rule in stored.settings.rules {
-            guard let warning = stored.warnings[rule.title] else { continue }
+        for (title, warning) in stored.warnings.sorted(by: <) {
             add(
                 .rules,
-                "The \(rule.title) \(warning). Logouts may not be final",
+                "The \(title) \(warning). Logouts may not be final",
                 "Log in and out once, and see both counted; if not, see "
                     + "docs/guides/session-keys.md",
                 .tool("session-keys list")
@@ -59,7 +69,7 @@ extension Checkup {
                 "The \(rule.title) forgets a logout after \(rule.rememberSeconds) s, so a slow "
                     + "request can undo it",
                 "Let it outlast your slowest request",
-                .tool("session-keys add \(place) --remember 5m")
+                .tool("session-keys add \(place) --remember 1d")
             )
         }
         for title in stored.partial.sorted() {

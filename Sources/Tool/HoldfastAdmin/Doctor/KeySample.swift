@@ -1,4 +1,4 @@
-// Scans one database for keys that may be sessions, and have no rule. It only reads.
+// Scans one database for keys that may be sessions, and whose logout is not final. It only reads.
 
 import ClusterStatus
 import HoldfastWire
@@ -11,12 +11,15 @@ struct KeySample {
         /// The middleware that uses such a prefix.
         var preset: SessionKeyPreset?
         var count = 0
+        var examples: [(name: [UInt8], connection: RESPConnection)] = []
     }
 
     /// For each connection. SCAN's order is random, so these are a fair sample.
     private static let keysMax = 1_000_000
     private static let unknownKeysMax = 100_000
     private static let examplesPerGroup = 5
+    /// If some of them are sessions, their share is estimated from so many keys.
+    private static let triesPerGroup = 100
     /// Further groups get no examples, and so stay unexplained.
     private static let groupsMax = 500
 
@@ -56,25 +59,52 @@ struct KeySample {
                     continue
                 }
                 let first = Uncovered(database: database, prefix: prefix, preset: preset)
+                // Django's engine `cached_db` keeps its logouts in its own database.
+                guard !key.dropFirst(prefix.utf8.count).starts(with: "d_db".utf8) else { continue }
                 recognized[prefix, default: first].count += 1
+                if recognized[prefix, default: first].count <= Self.examplesPerGroup {
+                    recognized[prefix]?.examples.append((Array(key), connection))
+                }
             }
             (cursor, count) = (String(decoding: next, as: UTF8.self), count + max(1, keys.count))
         } while cursor != "0" && count < Self.keysMax
     }
 
     func uncovered() async throws(ProbeError) -> [Uncovered] {
-        var found = Array(recognized.values)
+        var found: [Uncovered] = []
+        for keys in recognized.values {
+            var isCovered = false
+            for (name, connection) in keys.examples where !isCovered {
+                isCovered = await isSession(name, at: connection)
+            }
+            if !isCovered { found.append(keys) }
+        }
         for (index, group) in KeyGroup.groups(of: Array(unknown.keys)).enumerated() {
             var examples: [KeyGroup.Example] = []
-            for key in group.keys.prefix(index < Self.groupsMax ? Self.examplesPerGroup : 0) {
-                if let example = try await example(key) { examples.append(example) }
+            var (tried, sessions) = (0, 0)
+            // Recognized sessions must not hide others with the same prefix.
+            for key in group.keys.prefix(index < Self.groupsMax ? Self.triesPerGroup : 0)
+            where examples.count < Self.examplesPerGroup || sessions > 0 {
+                tried += 1
+                if let connection = unknown[key], await isSession(key, at: connection) {
+                    sessions += 1
+                } else if let example = try await example(key) {
+                    examples.append(example)
+                }
             }
-            guard !group.isExplained(by: examples) else { continue }
-            found.append(
-                Uncovered(database: database, prefix: group.prefix, count: group.keys.count)
-            )
+            let count = group.keys.count - group.keys.count * sessions / max(1, tried)
+            guard count >= KeyGroup.keysMin, !group.isExplained(by: examples) else { continue }
+            found.append(Uncovered(database: database, prefix: group.prefix, count: count))
         }
         return found
+    }
+
+    /// Whether the cluster has recognized a key, or the key has an owner.
+    private func isSession(_ key: [UInt8], at connection: RESPConnection) async -> Bool {
+        let name = String(decoding: key, as: UTF8.self)
+        return if case .bulk? = try? await connection.ask("SESSION", "KEY", name) { true } else {
+            false
+        }
     }
 
     /// Returns `nil` if the name is no text, which this connection cannot send.

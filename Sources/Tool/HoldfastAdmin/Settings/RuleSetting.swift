@@ -3,6 +3,7 @@
 package import Bytes
 package import ClusterStatus
 import HoldfastWire
+import Keyspace
 
 package struct RuleSetting: Setting {
     package var prefix: String
@@ -14,6 +15,8 @@ package struct RuleSetting: Setting {
     /// See `TimeSpan.isAmbiguous`.
     private var isAmbiguous = false
 
+    private static let rememberDefault = Int(SessionKeyRule.rememberDefault.count / 1_000)
+
     /// The other options replace those of the preset.
     package init(
         prefix: String?,
@@ -23,7 +26,10 @@ package struct RuleSetting: Setting {
         exceptSuffix: String? = nil
     ) {
         (self.prefix, self.database) = (prefix ?? preset?.prefix ?? "", database)
-        (rememberSeconds, isAmbiguous) = (remember?.count ?? 300, remember?.isAmbiguous == true)
+        (rememberSeconds, isAmbiguous) = (
+            remember?.count ?? preset?.rememberSeconds ?? Self.rememberDefault,
+            remember?.isAmbiguous == true
+        )
         self.exceptSuffix = exceptSuffix ?? preset?.lockSuffix ?? ""
         self.preset = preset ?? SessionKeyPreset.recognize(ArraySlice(self.prefix.utf8))?.preset
     }
@@ -45,7 +51,9 @@ package struct RuleSetting: Setting {
         marks = listed.number("marks") ?? 0
     }
 
-    package var title: String { "rule '\(prefix)' of database \(database)" }
+    package var title: String {
+        "\(prefix == "*" ? "built-in rule" : "rule '\(prefix)'") of database \(database)"
+    }
 
     package var properties: KeyValuePairs<String, JSON> {
         [
@@ -56,7 +64,7 @@ package struct RuleSetting: Setting {
     }
 
     /// Web servers usually allow a request 30 seconds or more.
-    var forgetsSoon: Bool { rememberSeconds < 30 }
+    var forgetsSoon: Bool { 1..<30 ~= rememberSeconds }
 
     package var subcommand: [String] {
         [
@@ -86,8 +94,10 @@ package struct RuleSetting: Setting {
 }
 
 extension ReplyFields {
+    /// Whether the listed rule is that of recognized and attached keys, and so no setting.
+    package var isBuiltIn: Bool { bytes("prefix") == SessionKeyRule.builtInPrefix }
     /// Whether all groups have the listed rule.
-    package var isComplete: Bool { number("groups") == number("of") }
+    package var isComplete: Bool { isBuiltIn || number("groups") == number("of") }
 
     package func bytes(_ name: String) -> [UInt8] {
         if case .bulk(let bytes) = self[name] { Array(bytes) } else { [] }

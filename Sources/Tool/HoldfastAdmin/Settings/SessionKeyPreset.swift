@@ -1,4 +1,4 @@
-// The prefixes of the middlewares in docs/guides/middlewares.md, for `--preset`.
+// The prefixes of the middlewares in docs/guides/middlewares.md, for `--preset` and for the doctor.
 
 import ArgumentParser
 
@@ -9,6 +9,7 @@ package struct SessionKeyPreset: Sendable {
     var lockSuffix: String?
     /// The end of the prefix, if a site can put its own name or version before that.
     var marker: String?
+    var rememberSeconds: Int?
     /// What the rule needs of the application.
     var note: String?
 
@@ -21,13 +22,9 @@ package struct SessionKeyPreset: Sendable {
             marker: ":django.contrib.sessions.cache"
         ),
         .init(names: ["flask-session"], prefix: "session:"),
-        .init(names: ["gitea"], prefix: "gitea:"),
-        .init(
-            names: ["laravel"],
-            prefix: "laravel:",
-            note: "add the manual's middleware ReplaceEndedSession, or a browser may not be able "
-                + "to log in again after a logout"
-        ),
+        // It reuses an ended id, whose browser cannot log in while the mark lasts.
+        .init(names: ["gitea"], prefix: "gitea:", rememberSeconds: 300),
+        .init(names: ["laravel"], prefix: "laravel:"),
         .init(
             names: ["mediawiki"],
             prefix: "wiki:MWSession:",
@@ -35,12 +32,7 @@ package struct SessionKeyPreset: Sendable {
             note: "check that the prefix begins with the wiki's $wgDBname"
         ),
         .init(names: ["oauth2-proxy"], prefix: "_oauth2_proxy-", lockSuffix: ".lock"),
-        .init(
-            names: ["phpredis"],
-            prefix: "PHPREDIS_SESSION:",
-            lockSuffix: "_LOCK",
-            note: "set session.use_strict_mode=1, or a browser cannot log in again after a logout"
-        ),
+        .init(names: ["phpredis"], prefix: "PHPREDIS_SESSION:", lockSuffix: "_LOCK"),
         .init(names: ["pyramid"], prefix: "pyramid:"),
         .init(names: ["rails", "redis-rack"], prefix: "2::", marker: ":2::"),
         .init(names: ["spring-session"], prefix: "spring:session:sessions:"),

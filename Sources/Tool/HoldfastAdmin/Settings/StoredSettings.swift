@@ -65,10 +65,11 @@ extension StoredSettings {
         }
         for fields in rules.map(ReplyFields.init) {
             let rule = RuleSetting(fields)
-            // The list has each version of a partial rule.
-            guard fields.isComplete || partial.insert(rule.title).inserted else { continue }
-            settings.rules.append(rule)
             warnings[rule.title] = fields.text("warning")
+            // The list has each version of a partial rule.
+            guard !fields.isBuiltIn, fields.isComplete || partial.insert(rule.title).inserted
+            else { continue }
+            settings.rules.append(rule)
         }
     }
 }

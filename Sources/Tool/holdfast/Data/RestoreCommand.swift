@@ -201,8 +201,8 @@ extension Restore.Summary {
         }
         if uncoveredKeys > 0 {
             lines.append(
-                "warning: no rule of 'holdfast session-keys' covers \(uncoveredKeys) keys "
-                    + "of the backup, or a rule of their database was removed or changed later. "
+                "warning: \(uncoveredKeys) keys of the backup do not count as sessions, "
+                    + "or a rule of their database was removed or changed later. "
                     + "If they are sessions of a middleware, later logouts are "
                     + "undone. To log all their users out instead, delete those keys before "
                     + "clients connect. They are in "

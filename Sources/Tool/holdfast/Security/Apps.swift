@@ -179,7 +179,9 @@ extension UserOptions {
         let known = await cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
         let before = await known.listing()[name].map(AppSetting.init)
-        let others = Settings(rules: await known.rules().map(RuleSetting.init))
+        let others = Settings(
+            rules: await known.rules().filter { !$0.isBuiltIn }.map(RuleSetting.init)
+        )
         await known.require(arguments + (isForced ? ["FORCE"] : []), timeout: .seconds(30))
         await watch.finish(known, changing: "applications")
         let settled = await known.listing()

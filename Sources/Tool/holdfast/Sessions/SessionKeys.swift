@@ -10,11 +10,12 @@ import NodeBasics
 struct SessionKeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "session-keys",
-        abstract: "Makes the logouts of a session middleware final.",
+        abstract: "Shows which keys count as sessions, and adds rules for others.",
         discussion: """
-            A rule names the prefix of a middleware's keys. When such a key is deleted, a slow \
-            request cannot bring it back by saving its session. The keys also count as sessions in \
-            metrics, events and restores. Exit codes: 0 done, 1 refused or no such rule, 64 wrong \
+            When a session's key is deleted, a slow request cannot bring it back. The sessions of \
+            common frameworks are recognized; the list shows them with the prefix *. A rule names \
+            the prefix of other sessions, or with --remember 0 that of keys that are none. Exit \
+            codes: 0 done, 1 refused or no such rule, 64 wrong \
             arguments, 69 the cluster could not be reached.
             """,
         subcommands: [SessionKeysAdd.self, SessionKeysList.self, SessionKeysRemove.self]
@@ -68,7 +69,7 @@ struct SessionKeysAdd: AsyncParsableCommand {
     @OptionGroup var rule: RuleOptions
 
     @Option(
-        help: "How long a deleted key stays deleted: seconds, or such as 2h (default: 5m).",
+        help: "How long a deleted key stays deleted, such as 2h (default: 1d). 0 exempts the keys.",
         transform: Seconds.init
     )
     var remember: Seconds?
@@ -113,16 +114,17 @@ struct SessionKeysList: AsyncParsableCommand {
         let cluster = await options.cluster.connect()
         let rules = await cluster.rules()
         if options.json {
-            printOutput(json: ["rules": .list(rules.map(\.report.json))])
+            printOutput(json: [
+                "rules": .list(rules.filter { !$0.isBuiltIn }.map(\.report.json)),
+                "recognized": .list(rules.filter(\.isBuiltIn).map(\.report.json)),
+            ])
         } else {
-            printOutput(
-                rules.isEmpty ? ["no rules: all keys behave as in Redis"] : table(rules)
-            )
+            let none = "no rules, and no recognized session (an unfinished upgrade recognizes none)"
+            printOutput(rules.isEmpty ? [none] : table(rules))
         }
         for rule in rules where !options.json {
             guard let warning = rule.text("warning") else { continue }
-            let name = "'\(rule.shown("prefix"))' of database \(rule.shown("database"))"
-            reportError("warning: the rule \(name) \(warning)")
+            reportError("warning: the \(TerminalText.line(RuleSetting(rule).title)) \(warning)")
         }
         for rule in rules where !rule.isComplete {
             reportError(

@@ -75,6 +75,7 @@ struct Report {
             ("aal", .number(Int64(session.assurance))),
             ("policy", .text(session.policy.isEmpty ? "default" : session.policy)),
         ]
+        if session.isAttached { rows.append(("attached", .number(1))) }
         if !session.methods.isEmpty { rows.append(("amr", .text(session.methods))) }
         if let ip = session.lastIP { rows.append(("last-ip", .text(ip))) }
         if let place = session.lastPlace { rows.append(("last-place", .text(place))) }

@@ -158,6 +158,18 @@ struct SessionRevoke: AsyncParsableCommand {
     @Option(help: "The person or program that ends it.")
     var by: String?
 
+    /// Returns the tool's arguments. The handle of a key can begin with a dash, and must not be
+    /// taken for an option.
+    static func withHandleLast(_ line: [String]) -> [String] {
+        let arguments = Array(line.dropFirst())
+        guard arguments.starts(with: ["session", "revoke"]), !arguments.contains("--"),
+            let handle = arguments.first(where: {
+                $0.first == "-" && SessionHandle(rawValue: $0) != nil
+            })
+        else { return arguments }
+        return arguments.filter { $0 != handle } + ["--", handle]
+    }
+
     func run() async throws {
         let text = readSecret(name)
         let input = String(
@@ -199,7 +211,7 @@ struct SessionRevokeAll: AsyncParsableCommand {
     )
     var condition: String?
 
-    @Option(help: "The handle of a session to keep.")
+    @Option(parsing: .unconditional, help: "The handle of a session to keep.")
     var except: String?
 
     @Option(help: "The reason, for lists and events.")

@@ -64,6 +64,9 @@ final class Cluster {
     var history = ListHistory()
     /// The session keys whose deletion was acknowledged.
     var loggedOut: [String] = []
+    /// The same for PHP, with the visitor that continues under that id.
+    var reused: [(key: String, visitor: Int)] = []
+    var owned: [OwnedKey] = []
     /// The most milliseconds by which a group's time has been behind, after a change of leader.
     private(set) var clockLag = 0
     private(set) var now: UInt64 = 0

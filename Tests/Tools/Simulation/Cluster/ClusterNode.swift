@@ -37,6 +37,7 @@ final class ClusterNode: SimulatedReactor {
             core.directory.update(group.id, members: cluster.ids, leader: nil, at: now)
         }
         (view.isTogether, view.expireSlack) = (cluster.isTogether, 1_000)
+        view.level = .latest
         view.access =
             cluster.hasUsers ? AccessPolicy(.starting, .users) : AccessPolicy(.member, .open)
         view.access.hasKeys = cluster.hasUsers

@@ -8,12 +8,14 @@ extension Visitor {
     func visit() {
         guard !isPhone else { return logIn() }
         let list = cluster.random.below(ListHistory.keys.count)
-        switch cluster.random.below(10) {
+        switch cluster.random.below(port == .standalone ? 15 : 10) {
         case 0: if port == .standalone, list == 0 { countKeys() } else { expireAndDelete() }
         case 1, 2: transact(on: list)
         case 3: logOutOrSaveLate()
         case 4 where port == .standalone: savePages()
         case 5...6 where usesProxy: runScript(on: list)
+        case 10...12: attachOrLogOutEverywhere()
+        case 13, 14: reuseIDOrSaveLate()
         default: mix(on: list)
         }
     }

@@ -257,12 +257,6 @@ groups:
         annotations:
           summary: "a session of {{ $labels.job }} is used from two places in turns, and may be stolen"
 
-      - alert: HoldfastLogoutsForgotten
-        expr: min by (job) (increase(holdfast_session_events_total{event="mark-evicted"}[5m])) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.job }} has no memory to remember all logouts of middlewares: a slow request can undo one"
-
       - alert: HoldfastDenials
         expr: sum by (job, instance) (increase(holdfast_denials_total[5m])) > 100
         labels: {severity: warning}
