@@ -4,6 +4,7 @@ import dataclasses
 import os
 import pathlib
 import pwd
+import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -11,6 +12,7 @@ from typing import Any
 
 import guide
 from harness import expect, running, with_our_ports
+from stores import ADDRESS
 from users import DjangoUser, GiteaUser, ProxyUser, User
 
 APPS = pathlib.Path(__file__).resolve().parent / "apps"
@@ -44,9 +46,12 @@ def python(module: str) -> Start:
     )
 
 
-def django(site: Site) -> contextlib.AbstractContextManager[object]:
-    guide.save_session_engine(site.folder)
-    return python("django_app")(site)
+def django(module: str) -> Start:
+    def start(site: Site) -> contextlib.AbstractContextManager[object]:
+        guide.save_session_engine(site.folder)
+        return python(module)(site)
+
+    return start
 
 
 def php(file: str) -> Start:
@@ -70,8 +75,8 @@ def mediawiki(site: Site) -> contextlib.AbstractContextManager[object]:
     return php("mediawiki.php")(site)
 
 
-def express(site: Site) -> contextlib.AbstractContextManager[object]:
-    return site.run("node", APPS / "express.js", site.port)
+def node(file: str) -> Start:
+    return lambda site: site.run("node", APPS / file, site.port)
 
 
 @contextlib.contextmanager
@@ -112,43 +117,44 @@ class Application:
     # The first block of code under each of these headings is part of the settings.
     headings: list[str]
     page: str = "guides/middlewares"
-    # The heading above the rule, if it is not the last of `headings`.
-    rule_heading: str = ""
     user: type[User] = User
     has_lock: bool = False
-    # The headings of its code in log-out-everywhere.md.
-    recipe: tuple[str, ...] = ()
+    # Patterns and their replacements, which remove the guide's settings for outages.
+    stock: dict[str, str] = dataclasses.field(default_factory=dict)
+    # Whether it gets the rule under its last heading.
+    has_rule: bool = False
+    # Whether Holdfast takes its keys for sessions. Otherwise only a lock protects its logout.
+    is_recognized: bool = True
 
-    def settings(self, has_recipe: bool = False) -> str:
-        blocks = [guide.code(heading, self.page) for heading in self.headings]
-        blocks += [guide.code(heading, guide.RECIPE) for heading in self.recipe if has_recipe]
-        return with_our_ports("".join(blocks))
+    def settings(self, address: int, is_stock: bool = False) -> str:
+        text = with_our_ports("".join(guide.code(heading, self.page) for heading in self.headings))
+        for pattern, replacement in self.stock.items() if is_stock else ():
+            text, count = re.subn(pattern, replacement, text)
+            expect(count, f"the guide's settings have nothing like {pattern}")
+        return text.replace(str(ADDRESS), str(address))
 
-    def rule(self) -> list[str]:
-        return guide.rule(self.rule_heading or self.headings[-1])
 
-
+DJANGO = {"strict_sessions": "django.contrib.sessions.backends.cache"}
+PHP = {"header_register_callback.*": ""}
+PHPREDIS = PHP | {"set_error_handler.*": ""}
+GO_REDIS = {r"[?&]max_retries=\S+": ""}
 APPLICATIONS = {
-    "django": Application(django, ["Django"], user=DjangoUser, recipe=("Python", "Django")),
-    "django-redis": Application(django, ["django-redis"], rule_heading="Django", user=DjangoUser),
-    "django-sentinel": Application(django, ["Sentinel"], page="reference/sentinel", rule_heading="Django", user=DjangoUser),
-    "flask": Application(python("flask_app"), ["Flask-Session"], recipe=("Python", "Flask")),
-    "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"], recipe=("Python", "Flask")),
+    "django": Application(django("django_app"), ["Django"], user=DjangoUser, stock=DJANGO),
+    "django-redis": Application(django("django_app"), ["django-redis"], user=DjangoUser, stock=DJANGO),
+    "django-sentinel": Application(django("django_app"), ["Sentinel"], page="reference/sentinel", user=DjangoUser, stock=DJANGO),
+    "flask": Application(python("flask_app"), ["Flask-Session"]),
+    "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"]),
     "pyramid": Application(python("pyramid_app"), ["Pyramid"]),
-    "cherrypy": Application(python("cherrypy_app"), ["CherryPy"], has_lock=True),
-    "phpredis": Application(php("phpredis.php"), ["PHP", "phpredis"]),
-    "phpredis-locking": Application(
-        php("phpredis.php"), ["PHP", "phpredis", "With locking"], rule_heading="phpredis", has_lock=True
-    ),
-    "symfony": Application(php("symfony.php"), ["PHP", "Symfony"]),
-    "laravel": Application(
-        php("laravel.php"), ["A new id for an ended session", "Laravel"], has_lock=True, recipe=("Laravel",)
-    ),
+    "cherrypy": Application(python("cherrypy_app"), ["CherryPy"], has_lock=True, is_recognized=False),
+    "phpredis": Application(php("phpredis.php"), ["PHP", "phpredis"], stock=PHPREDIS),
+    "phpredis-locking": Application(php("phpredis.php"), ["PHP", "phpredis", "With locking"], has_lock=True, stock=PHPREDIS),
+    "symfony": Application(php("symfony.php"), ["PHP", "Symfony"], stock=PHP),
+    "laravel": Application(php("laravel.php"), ["Laravel"], has_lock=True),
     "redis-rack": Application(ruby("rack.ru"), ["redis-rack"]),
     "rails": Application(ruby("rails.ru"), ["Rails"]),
     "devise": Application(ruby("devise.ru"), ["Devise", "Rails"]),
-    "express": Application(express, ["express-session"], recipe=("Express",)),
-    "oauth2-proxy": Application(oauth2_proxy, ["oauth2-proxy"], user=ProxyUser, has_lock=True),
-    "gitea": Application(gitea, ["Gitea"], user=GiteaUser),
-    "mediawiki": Application(mediawiki, ["MediaWiki"]),
+    "express": Application(node("express.js"), ["express-session"]),
+    "oauth2-proxy": Application(oauth2_proxy, ["oauth2-proxy"], user=ProxyUser, has_lock=True, stock=GO_REDIS),
+    "gitea": Application(gitea, ["Gitea"], user=GiteaUser, stock=GO_REDIS, has_rule=True),
+    "mediawiki": Application(mediawiki, ["MediaWiki"], stock={"'StrictRedis'": "'RedisBagOStuff'"}),
 }

@@ -34,11 +34,6 @@ def rule(heading: str) -> list[str]:
     return shlex.split(under(heading, r"^    holdfast (session-keys add [^\n]*)", page()))
 
 
-def policy() -> list[str]:
-    """Returns the arguments of the command that sets the recipe's policy."""
-    return shlex.split(under("The policy", r"^    holdfast (policy set [^\n]*)", page(RECIPE)))
-
-
 def cell(name: str, column: str) -> str:
     """Returns a result from the row that has `name` in its first cell, without the reason that may follow a colon."""
     for table in re.findall(r"(?m)(?:^\|.*\n)+", page()):

@@ -23,10 +23,10 @@ from crashes import Tally, crash, under_load, upgrade
 from harness import Failed, expect, say
 from outage import OUTAGE_SECONDS, Outage
 from races import Race, login_with_old_cookie, next_login
-from replays import REPLAYS, RULES
+from replays import REPLAYS
 from users import User, is_valid
 
-FIRST_PORT, RECIPE_PORT = 18001, 18020
+FIRST_PORT = 18001
 # Applications under load at once. More would only wait for the processor, with fewer commands in flight.
 BATCH = 3
 # The middlewares that take part in each phase.
@@ -35,17 +35,29 @@ PHASES = {"replay": [*REPLAYS], "spread": [*REPLAYS, *APPLICATIONS]} | {
 }
 
 
-def stored_keys() -> set[bytes]:
-    reply = stores.ask(stores.ADDRESS, "KEYS", "*")
+def stored_keys(address: int) -> set[bytes]:
+    reply = stores.ask(address, "KEYS", "*")
     expect(reply.kind == "*", f"KEYS: {reply}")
     return {key.value for key in reply.value}
 
 
-def check_session(user: User, has_lock: bool, prefixes: tuple[bytes, ...]) -> None:
-    before = stored_keys()
+def log_in(user: User, address: int) -> set[bytes]:
+    """Returns the keys that the login has stored."""
+    before = stored_keys(address)
     user.log_in()
-    added = stored_keys() - before
-    expect(any(key.startswith(prefixes) for key in added), f"the login has stored no key that a rule covers: {added}")
+    added = stored_keys(address) - before
+    expect(added, "the login has stored no key")
+    return added
+
+
+def is_session(key: bytes, address: int) -> bool:
+    reply = stores.ask(address, "SESSION", "KEY", key)
+    expect(reply.kind == "$", f"SESSION KEY: {reply}")
+    return reply.value is not None
+
+
+def check_session(user: User, has_lock: bool, address: int) -> None:
+    log_in(user, address)
     user.check_updates()
     if has_lock:
         user.check_lock()
@@ -113,36 +125,31 @@ class Run:
     def folder(self, name: str, store: str) -> pathlib.Path:
         return self.work / f"{name}-on-{store}"
 
-    def start_and_check(self, name: str, store: str, stack: contextlib.ExitStack, cluster: stores.Cluster | None) -> None:
+    def start_and_check(
+        self, name: str, store: str, stack: contextlib.ExitStack, cluster: stores.Cluster | None, is_stock: bool = False
+    ) -> None:
         """The application runs until the stack closes."""
         say(f"{name} on {store}")
         application, user = APPLICATIONS[name], new_user(name, "alice")
+        address = cluster.address if cluster else stores.ADDRESS
         site = Site(self.options.tools, self.folder(name, store), user.port)
         site.folder.mkdir()
-        settings = application.settings()
-        if cluster:
+        settings = application.settings(address, is_stock)
+        if cluster and cluster.password:
             settings = settings.replace("redis://mymaster", f"redis://web:{cluster.password}@mymaster")
         (site.folder / "settings").write_text(settings)
         stack.enter_context(application.start(site))
-        prefixes = [b""]
-        if cluster:
-            cluster.command(*application.rule())
-            prefixes = [rule["prefix"].encode() for rule in cluster.rules()]
-        check_session(user, application.has_lock, tuple(prefixes))
+        if cluster and application.has_rule:
+            cluster.command(*guide.rule(application.headings[-1]))
+        check_session(user, application.has_lock, address)
         self.results[name][store] = ["login", "update", *["lock"] * application.has_lock, "logout"]
 
-    def check_recipe(self, name: str, title: str, cluster: stores.Cluster) -> None:
-        """Runs an instance of its own: in the others, the recipe would hide a rule that fails."""
-        application = APPLICATIONS[name]
-        if not application.recipe:
-            return
-        site = Site(self.options.tools, self.work / f"{name}-recipe-{title.replace(' ', '-')}", RECIPE_PORT)
-        site.folder.mkdir()
-        (site.folder / "settings").write_text(application.settings(has_recipe=True))
-        cluster.as_operator(*guide.policy())
-        with application.start(site):
-            recipe.check(site)
-        self.results[name]["table"]["everywhere"] = "holds"
+    def check_recipes(self, cluster: stores.Cluster, store: str, names: list[str]) -> None:
+        for name in self.passing(recipe.RECIPES.keys() & names):
+            say(f"  logging out everywhere on {store}: {name}")
+            with self.step(f"logging out everywhere on {store}", name):
+                recipe.check(name, self.options.tools, self.folder(f"{name}-recipe", store), cluster.address)
+                self.results[name]["table"]["everywhere"] = "holds"
 
     def on_redis(self) -> None:
         with stores.redis_with_sentinel(self.work):
@@ -151,6 +158,7 @@ class Run:
                     self.start_and_check(name, "redis", stack, None)
                     if "race" in self.options.phases:
                         race = Race(new_user(name, "bob"), self.folder(name, "redis"))
+                        race.user.log_in()
                         race.load_and_log_out()
                         race.save()
                         self.record(name, "on Redis", race.outcome())
@@ -160,34 +168,51 @@ class Run:
             for name in self.passing(REPLAYS):
                 say(f"replaying {name}{' on spread' * cluster.is_spread}")
                 with self.step("replay", name):
-                    if name in RULES:
-                        cluster.command(*guide.rule(RULES[name]))
                     if cluster.is_spread:
                         self.record(name, "spread", "yes" if can_spread(name, cluster) else "no")
                     else:
                         self.results[name]["replies"] = replay_at_each_node(name, cluster)
 
-    def race(self, cluster: stores.Cluster, store: str, names: list[str], kills_leader: bool) -> None:
-        title = f"race on {store}{' with a kill' * kills_leader}"
-        races = {name: Race(new_user(name, "bob"), self.folder(name, store)) for name in names}
+    def prepare_races(self, cluster: stores.Cluster, store: str, names: list[str]) -> dict[str, tuple[Race, set[bytes]]]:
+        """Logs a user in to each application, and returns their races and keys."""
+        races = {}
         for name in self.passing(names):
+            with self.step(f"before the race on {store}", name):
+                user = new_user(name, "bob")
+                races[name] = Race(user, self.folder(name, store)), log_in(user, cluster.address)
+        return races
+
+    def race(self, cluster: stores.Cluster, store: str, races: dict[str, tuple[Race, set[bytes]]], kills_leader: bool) -> None:
+        title = f"race on {store}{' with a kill' * kills_leader}"
+        for name in self.passing(races):
             say(f"  {title}: {name}")
             with self.step(title, name):
-                races[name].load_and_log_out()
+                race, keys = races[name]
+                is_recognized = any(is_session(key, cluster.address) for key in keys)
+                expect(is_recognized == APPLICATIONS[name].is_recognized, f"SESSION KEY is wrong about {keys}")
+                race.load_and_log_out()
         with cluster.without_leader() if kills_leader else contextlib.nullcontext():
-            for name in self.passing(names):
+            for name in self.passing(races):
                 with self.step(title, name):
-                    race, before = races[name], cluster.prevented()
+                    race, before = races[name][0], cluster.prevented()
                     race.save()
                     is_prevented = cluster.prevented() > before
-                    self.record(name, "with the rule", race.outcome())
+                    self.record(name, "on Holdfast", race.outcome())
                     # A save that never reached the cluster would prove nothing.
                     expect(is_prevented or guide.cell(name, "on Redis") == "holds", "the cluster has counted no late write")
                     self.record(name, "login after the race", next_login(race.user))
                     if APPLICATIONS[name].has_lock:
                         race.user.check_lock()
                     self.record(name, "login with the old cookie", login_with_old_cookie(new_user(name, "carol")))
-                    self.check_recipe(name, title, cluster)
+            if kills_leader:
+                self.check_recipes(cluster, store, [*races])
+
+    def with_stock_settings(self, cluster: stores.Cluster, store: str, names: list[str], kills_leader: bool) -> None:
+        with contextlib.ExitStack() as stack:
+            for name in self.passing(names):
+                with self.step(f"on {store}", name):
+                    self.start_and_check(name, store, stack, cluster, is_stock=True)
+            self.race(cluster, store, self.prepare_races(cluster, store, names), kills_leader)
 
     def outage(self, cluster: stores.Cluster, names: list[str], down: list[str]) -> None:
         title = f"without {', '.join(down)}"
@@ -229,24 +254,30 @@ class Run:
                 expect(not totals["lost_updates"], f"{totals['lost_updates']} acknowledged updates are lost")
                 expect(not totals["revived"], f"{totals['revived']} logouts are undone")
 
+    def check_doctor(self, cluster: stores.Cluster, names: list[str]) -> None:
+        findings = json.loads(cluster.tool("doctor --json", check=False))["findings"]
+        wrong = [each["problem"] for each in findings if each["check"] in ("sessions", "rules", "setup")]
+        if "cherrypy" in names:  # The guide waives the finding about its keys.
+            wrong = [problem for problem in wrong if "without a prefix" not in problem]
+        expect(not wrong, f"it is not content with the guide's set-up: {wrong}")
+
     def on_holdfast(self, cluster: stores.Cluster, names: list[str]) -> None:
+        # The doctor must see only the keys of these applications.
+        expect(stores.ask(cluster.address, "FLUSHDB").kind == "+", "FLUSHDB has failed")
         with contextlib.ExitStack() as stack:
-            for name in names:
+            for name in self.passing(names):
                 with self.step("on three nodes", name):
                     self.start_and_check(name, "holdfast", stack, cluster)
             if "race" in self.options.phases:
-                self.race(cluster, "holdfast", names, kills_leader=False)
+                self.race(cluster, "holdfast", self.prepare_races(cluster, "holdfast", names), kills_leader=False)
             if "crashes" in self.options.phases:
                 nodes, sick = ([cluster.master()], []) if self.options.short else ([*stores.NODES], [*stores.NODES])
                 self.load("crashes", names, functools.partial(crash, cluster, nodes, sick))
             if "race" in self.options.phases and not self.options.short:
-                self.race(cluster, "holdfast", names, kills_leader=True)
                 self.outage(cluster, names, down=["n1", "n2"])
                 self.outage(cluster, names, down=[*stores.NODES])
             with self.step("the doctor", *self.passing(names)):
-                findings = json.loads(cluster.tool("doctor --json", check=False))["findings"]
-                wrong = [each["problem"] for each in findings if each["check"] in ("sessions", "rules", "setup")]
-                expect(not wrong, f"it is not content with the guide's set-up: {wrong}")
+                self.check_doctor(cluster, names)
 
     def through_upgrade(self, names: list[str]) -> None:
         cluster = stores.Cluster(self.options.binaries, self.work / f"upgrade-{names[0]}", is_spread=False, can_cut=False)
@@ -255,7 +286,9 @@ class Run:
             for name in names:
                 with self.step("on the last release", name):
                     self.start_and_check(name, "released", stack, cluster)
+            races = self.prepare_races(cluster, "released", names)
             self.load("upgrade", names, functools.partial(upgrade, cluster))
+            self.race(cluster, "released", races, kills_leader=False)
 
     def on_spread(self, cluster: stores.Cluster) -> None:
         self.replay(cluster)
@@ -264,7 +297,8 @@ class Run:
                 with self.step("on a spread database", name), contextlib.ExitStack() as stack:
                     self.start_and_check(name, "spread", stack, cluster)
                     self.record(name, "spread", "yes")
-                    self.race(cluster, "spread", [name], kills_leader=False)
+                    self.race(cluster, "spread", self.prepare_races(cluster, "spread", [name]), kills_leader=False)
+                    self.check_recipes(cluster, "spread", [name])
 
     @contextlib.contextmanager
     def cluster(self, is_spread: bool) -> Iterator[stores.Cluster]:
@@ -283,9 +317,17 @@ class Run:
                 # First: the applications would cause key events that the redis-server lacks.
                 if "replay" in phases:
                     self.replay(cluster)
+                batches = [names[start : start + BATCH] for start in range(0, len(names), BATCH)]
+                with_stock = batches if "race" in phases and not self.options.short else []
+                for batch in with_stock:
+                    cluster.address = cluster.follower_port()
+                    self.with_stock_settings(cluster, "node", batch, kills_leader=False)
+                    self.check_recipes(cluster, "node", batch)
                 with cluster.proxy():
-                    for start in range(0, len(names), BATCH):
-                        self.on_holdfast(cluster, names[start : start + BATCH])
+                    for batch in with_stock:
+                        self.with_stock_settings(cluster, "proxy", batch, kills_leader=True)
+                    for batch in batches:
+                        self.on_holdfast(cluster, batch)
         if "upgrade" in phases:
             names = self.passing(APPLICATIONS)
             for start in range(0, len(names), BATCH):

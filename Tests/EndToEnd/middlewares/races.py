@@ -33,7 +33,7 @@ class Race(contextlib.ExitStack):
         self.before_logout = user
 
     def load_and_log_out(self) -> None:
-        self.user.log_in()
+        """The user must be logged in."""
         self.user.count()
         self.before_logout = copy.deepcopy(self.user)
         self.enter_context(self.user.held_request(self.folder))

@@ -2,6 +2,7 @@
 
 The scripts are our own: they call the same commands as the originals. TTL is added to compare deadlines.
 """
+import secrets
 import time
 import uuid
 from collections.abc import Callable
@@ -329,18 +330,18 @@ def redisson(servers: Servers) -> None:
 
 
 def connect_redis(servers: Servers) -> None:
-    """RedisStore for express-session."""
-    redis, keys = servers.connect(), [f"sess:{new_id()}" for _ in range(3)]
-    redis.ignore("CLIENT", "SETINFO", "LIB-NAME", "node-redis")
+    """RedisStore for express-session, with the RESP3 of node-redis 6."""
+    redis, keys = resp3(servers.connect(), "node-redis"), [f"sess:{secrets.token_urlsafe(24)}" for _ in range(3)]
+    session = '{"cookie":{"originalMaxAge":null,"expires":null,"httpOnly":true,"path":"/"},"user":"Zoë"}'
     for key in keys:
         redis("GET", key)
-        redis("SET", key, '{"cookie":{"path":"/"},"user":"Zoë"}', "EX", 86400)
+        redis("SET", key, session, "EX", 86400)
         redis("GET", key)
         redis("EXPIRE", key, 3600)
         redis("TTL", key)
     redis("DEL", keys[0])
     redis("EXPIRE", keys[0], 3600)
-    redis("SET", keys[0], "{}", "EX", 86400)
+    redis("SET", keys[0], session, "EX", 86400)
     redis.check_not_revived(keys[0])
     # The methods all() and clear().
     redis("MGET", *redis.scan("sess:*"))
@@ -348,8 +349,44 @@ def connect_redis(servers: Servers) -> None:
     redis.scan("sess:*")
 
 
-# The headings above their rules in the guide.
-RULES = {"spring": "Spring Session", "connect-redis": "express-session"}
+RELEASE_LOCK = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0"
+ADD_ENTRY = "return redis.call('exists', KEYS[1]) < 1 and redis.call('setex', KEYS[1], ARGV[2], ARGV[1])"
+COUNT_HIT = """
+local hits = redis.call('incrby', KEYS[1], 1)
+if hits == 1 then redis.call('expire', KEYS[1], ARGV[1]) end
+return hits
+"""
+
+
+def neighbors(servers: Servers) -> None:
+    """Locks, rate limits and cache entries whose names resemble those of sessions. Each is written again after its deletion."""
+    redis, other = servers.connect(), servers.connect(1)
+    sha1, token, laravel = secrets.token_hex(20), secrets.token_urlsafe(32), "laravel-database-laravel-cache-"
+    # Of Laravel, phpredis, oauth2-proxy and CherryPy.
+    locks = [f"{laravel}session:{sha1}", f"PHPREDIS_SESSION:{sha1[:26]}_LOCK", f"_oauth2_proxy-{sha1[:32]}.lock", f"lock_{sha1}"]
+    counters = [laravel + sha1, f":1:rl:{sha1[:32]}", f"LIMITS:LIMITER/{new_id()}", f"sess:{token[:32]}"]
+    entries: dict[str, str | bytes] = {
+        laravel + sha1: f'a:1:{{s:6:"_token";s:40:"{sha1}";}}',
+        f":1:django.contrib.sessions.cached_db{sha1[:32]}": b"\x80\x05}\x94.",
+        f"session:{token}": '{"cart":[]}',
+        f"users2::{sha1}{sha1[:24]}": BLOB,
+    }
+    for _ in range(2):
+        for key in locks:
+            for pair in (redis, other):
+                pair("SET", key, "owner", "NX", "PX", 60_000)
+            redis("EVAL", RELEASE_LOCK, 1, key, "owner")
+        for key in counters:
+            redis("EVAL", ADD_ENTRY, 1, key, 0, 60)
+            for pair in (redis, other):
+                pair("EVAL", COUNT_HIT, 1, key, 60)
+            redis("DEL", key)
+        for key, value in entries.items():
+            redis("SETEX", key, 60, value)
+            other("GET", key)
+            other("DEL", key)
+
+
 REPLAYS: dict[str, Callable[[Servers], None]] = {
     "spring": spring,
     "spring-indexed": spring_indexed,
@@ -360,4 +397,5 @@ REPLAYS: dict[str, Callable[[Servers], None]] = {
     "magento": magento,
     "redisson": redisson,
     "connect-redis": connect_redis,
+    "neighbors": neighbors,
 }

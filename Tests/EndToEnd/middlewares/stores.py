@@ -45,24 +45,17 @@ class Cluster(Nodes):
     def __init__(self, binaries: pathlib.Path, work: pathlib.Path, is_spread: bool, can_cut: bool) -> None:
         super().__init__(work, sample_configuration(10_000) + (SPREAD if is_spread else "database-0: together\n"), binaries)
         self.is_spread, self.can_cut, self.password = is_spread, can_cut, ""
+        # The port that applications use: a node's, or the proxy's while that runs.
+        self.address = NODES["n1"]
         self.ports = NODES | ({"n4": 17204} if is_spread else {})
 
     def command(self, *arguments: str) -> str:
         """Runs `holdfast`, with this cluster's file in place of CONFIG."""
         return self.run(self.binaries / "holdfast", *(self.config if word == "CONFIG" else word for word in arguments))
 
-    def as_operator(self, *arguments: str) -> None:
-        """Runs a command for which the cluster's keys are no login."""
-        file = self.work / "operator"
-        if not file.exists():
-            file.write_text(json.loads(self.tool("users add ops --role operator --json"))["password"])
-        self.command(*arguments, "--user", "ops", "--password-file", str(file))
-
-    def rules(self) -> list[dict[str, Any]]:
-        return json.loads(self.tool("session-keys list --json"))["rules"]
-
     def prevented(self) -> int:
-        return sum(rule["prevented"] for rule in self.rules())
+        report = json.loads(self.tool("session-keys list --json"))
+        return sum(each["prevented"] for each in report["rules"] + report["recognized"])
 
     @contextlib.contextmanager
     def without_leader(self) -> Iterator[None]:
@@ -101,10 +94,12 @@ class Cluster(Nodes):
     def proxy(self) -> Iterator[None]:
         """Adds the user `web`, as whom the proxy logs in. The nodes then serve no client without a login."""
         self.password = json.loads(self.tool("users add web --role app --json"))["password"]
+        (self.work / "password").touch(0o600)
         (self.work / "password").write_text(self.password)
         (self.work / "ca.pem").write_text(self.tool("certs ca"))
         options = f"--node 127.0.0.1:{self.cluster_ports['n1']} --ca ca.pem --user web --password-file password --share-login"
         with running(self.work, ADDRESS, self.binaries / "holdfast", "proxy", "--listen", ADDRESS, *options.split()):
+            self.address = ADDRESS
             yield
 
     def spawn(self, name: str, *program: object, **options: Any) -> None:
@@ -158,3 +153,7 @@ class Cluster(Nodes):
     def master() -> str:
         port = int(ask(SENTINEL, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster").value[1].value)
         return next(name for name in NODES if NODES[name] == port)
+
+    def follower_port(self) -> int:
+        master = self.master()
+        return next(port for name, port in NODES.items() if name != master)

@@ -38,11 +38,12 @@ class User:
 
     # The least increase of the count from one request to the next.
     step = 1
-    slow_path = "/count"
 
     def __init__(self, port: int, name: str) -> None:
         self.port, self.name = port, name
         self.cookies: dict[str, str] = {}
+        # The last Set-Cookie of each cookie.
+        self.cookie_headers: dict[str, str] = {}
         self.headers: dict[str, str] = {}
 
     def request(self, path: str, form: dict[str, str] | None = None) -> Page:
@@ -70,7 +71,7 @@ class User:
             connection.close()
         for header in response.headers.get_all("Set-Cookie", []):
             name, _, value = header.split(";")[0].partition("=")
-            self.cookies[name] = value
+            self.cookies[name], self.cookie_headers[name] = value, header
             if not value.strip('"') or "max-age=0" in header.lower():
                 self.cookies.pop(name, None)
         expect(may_fail or page.status < 500, f"{path}: status {page.status}: {page.text[:200]}")
@@ -91,14 +92,14 @@ class User:
         The request renames the file `hold` in the application's folder to `held`, and waits until that is removed.
         """
         (folder / "hold").touch()
-        connection = self.send("GET", self.slow_path, None, {})
+        connection = self.send("GET", "/count", None, {})
         wait_until((folder / "held").exists, "the slow request has not arrived")
         try:
             yield
         finally:
             (folder / "held").unlink()
         # A middleware that notices the logout, or the loss of its lock, fails the request.
-        self.receive(self.slow_path, connection, may_fail=True)
+        self.receive("/count", connection, may_fail=True)
 
     def log_out(self) -> None:
         self.request("/logout")

@@ -1,16 +1,15 @@
-"""Django with sessions in its cache. See users.py and recipe.py for the paths."""
+"""Django with sessions in its cache. See users.py for the paths."""
 # mypy: disable-error-code="import"
 import runpy
 
 from django.conf import settings
-from django.contrib.auth import SESSION_KEY, user_logged_in, user_logged_out
+from django.contrib.auth import SESSION_KEY
 from django.core.wsgi import get_wsgi_application
 from django.http import HttpRequest, HttpResponse
 from django.urls import path
-from gate import behind_proxy, pass_gate
+from gate import pass_gate
 
 guide = runpy.run_path("settings")
-NativeSession = guide.get("NativeSession")
 
 
 def form(request: HttpRequest) -> HttpResponse:
@@ -44,39 +43,13 @@ async def aload(request: HttpRequest) -> HttpResponse:
     return HttpResponse(f"{name} {request.session.session_key}")
 
 
-def native_login(request: HttpRequest) -> HttpResponse:
-    response = login(request)
-    user_logged_in.send(None, request=request, user=None)
-    return response
-
-
-def native_logout(request: HttpRequest) -> HttpResponse:
-    user_logged_out.send(None, request=request, user=None)
-    del request.session[SESSION_KEY]
-    return HttpResponse()
-
-
-def slow(request: HttpRequest) -> HttpResponse:
-    request.session["count"] += 1
-    pass_gate()
-    if "new_id" in request.GET:
-        request.session.cycle_key()
-    return HttpResponse()
-
-
-def everywhere(request: HttpRequest) -> HttpResponse:
-    guide["client"].execute_command("SESSION", "REVOKEALL", request.session[SESSION_KEY])
-    return HttpResponse()
-
-
-views = form, login, count, logout, aload, native_login, native_logout, slow, everywhere
-urlpatterns = [path(view.__name__, view) for view in views]
+urlpatterns = [path(view.__name__, view) for view in (form, login, count, logout, aload)]
 settings.configure(
     SECRET_KEY="test",
     ALLOWED_HOSTS=["127.0.0.1"],
     ROOT_URLCONF=__name__,
-    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware", *[f"{__name__}.NativeSession"] * bool(NativeSession)],
+    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware"],
     DEBUG_PROPAGATE_EXCEPTIONS=True,
-    **{name: value for name, value in guide.items() if name.isupper() and name != "SESSION_KEY"},
+    **{name: value for name, value in guide.items() if name.isupper()},
 )
-application = behind_proxy(get_wsgi_application())
+application = get_wsgi_application()

@@ -1,13 +1,12 @@
-"""Flask with Flask-Session. See users.py and recipe.py for the paths."""
+"""Flask with Flask-Session. See users.py for the paths."""
 # mypy: disable-error-code="import"
 import runpy
 
 from flask import Flask, request, session
-from gate import behind_proxy, pass_gate
+from gate import pass_gate
 
 application = Flask(__name__)
-application.wsgi_app = behind_proxy(application.wsgi_app)  # type: ignore[method-assign]
-settings = runpy.run_path("settings", {"app": application})
+runpy.run_path("settings", {"app": application})
 
 
 @application.route("/form")
@@ -35,33 +34,4 @@ def count() -> tuple[str, int]:
 @application.route("/logout")
 def logout() -> str:
     session.clear()
-    return ""
-
-
-@application.route("/native_login")
-def native_login() -> str:
-    token = application.view_functions["login"]()
-    settings["start_native"]()
-    return token
-
-
-@application.route("/native_logout")
-def native_logout() -> str:
-    settings["revoke"](session)
-    del session["_user_id"]
-    return ""
-
-
-@application.route("/slow")
-def slow() -> str:
-    session["count"] += 1
-    pass_gate()
-    if "new_id" in request.args:
-        application.session_interface.regenerate(session)  # type: ignore[attr-defined]
-    return ""
-
-
-@application.route("/everywhere")
-def everywhere() -> str:
-    settings["client"].execute_command("SESSION", "REVOKEALL", session["_user_id"])
     return ""
