@@ -80,6 +80,13 @@ struct MemoryWatchTests {
         #expect(try limit(membership, ["sys/fs/cgroup/\(file)": "1048576"], \.bytes) == 1 << 20)
     }
 
+    @Test("with version 1, the limit of an ancestor counts although its files are hidden")
+    func hiddenAncestor() throws {
+        let stat = "cache 4096\nhierarchical_memory_limit 1048576\nhierarchical_memsw_limit 8192"
+        let files = ["sys/fs/cgroup/memory/memory.stat": stat]
+        #expect(try limit("4:memory:/ecs/task/container", files, \.bytes) == 1 << 20)
+    }
+
     @Test("the quota of a service, and the allowed processors, limit the cores")
     func cores() throws {
         #expect(try limit("0::/a/b", [:], \.cores) == System.coreCount)

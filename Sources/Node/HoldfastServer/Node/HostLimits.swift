@@ -16,7 +16,10 @@ struct HostLimits {
         let files =
             groups().flatMap { [$0 + "/memory.max", $0 + "/memory.high"] }
             + groups(of: "memory").map { $0 + "/memory.limit_in_bytes" }
-        return files.compactMap { numbers($0).first }.reduce(max(0, physical), min)
+        // Version 1 also shows the limit of the ancestors that a container cannot see.
+        let inherited = groups(of: "memory").flatMap { lines($0 + "/memory.stat") }
+            .compactMap { Int($0.trimmingPrefix("hierarchical_memory_limit ")) }
+        return (files.compactMap { numbers($0).first } + inherited).reduce(max(0, physical), min)
     }
 
     /// `System.coreCount` knows a container's quota, but not that of a service or of a pod, nor the
