@@ -61,13 +61,7 @@ package final class HttpServer: Sendable {
         on loops: MultiThreadedEventLoopGroup
     ) async throws(StartError) {
         let listeners = try await ports.listenForHTTP(loops, encryption) { channel in
-            // An idle connection keeps its last buffer for reading.
-            let buffers = AdaptiveRecvByteBufferAllocator(
-                minimum: 512,
-                initial: 1_024,
-                maximum: Limits.httpSmallRequestBytes
-            )
-            try channel.syncOptions?.setOption(.recvAllocator, value: buffers)
+            try ReadBuffers.use(in: channel, bytesMax: Limits.httpSmallRequestBytes)
             try channel.pipeline.syncOperations.addHandler(HttpHandler(self, channel))
         }
         let sweep = loops.next().scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) {

@@ -32,7 +32,7 @@ extension ChannelPipeline.SynchronousOperations {
             else { return channel.eventLoop.makeSucceededVoidFuture() }
             return channel.eventLoop.makeFailedFuture(NIOSSLExtraError.failedToValidateHostname)
         }
-        try addHandlers([handler, RecordWriter()])
+        try addHandlers(handler.withSmallBuffers)
     }
 }
 

@@ -259,10 +259,9 @@ package struct Ports {
             // A client that has closed its sending side still gets its replies.
             .childChannelOption(.autoRead, value: portKind == .peers)
             .childChannelOption(.allowRemoteHalfClosure, value: portKind != .peers)
-            // Buffers for reading never shrink, and there can be thousands of clients.
-            .childChannelOption(.maxMessagesPerRead, value: UInt(portKind == .peers ? 4 : 1))
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    if portKind == .clients { try ReadBuffers.use(in: channel) }
                     try channel.pipeline.syncOperations.addHandler(
                         TLSDetector(encryption, portKind)
                     )
@@ -285,5 +284,26 @@ package struct Ports {
         } catch {
             throw .reason(.unavailable("listening failed: \(error)"))
         }
+    }
+}
+
+/// Reads without keeping a large buffer: a channel keeps only its first, and takes a temporary one
+/// if `record` returns `true`. For the connections of which a process has thousands.
+package struct ReadBuffers: RecvByteBufferAllocator {
+    var sizes: AdaptiveRecvByteBufferAllocator
+
+    package static func use(in channel: any Channel, bytesMax: Int = 64 * 1024) throws {
+        let kept = min(2048, bytesMax / 8)
+        let buffers = ReadBuffers(sizes: .init(minimum: kept, initial: kept, maximum: bytesMax))
+        try channel.syncOptions?.setOption(.recvAllocator, value: buffers)
+        try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
+    }
+
+    package func buffer(allocator: ByteBufferAllocator) -> ByteBuffer {
+        sizes.buffer(allocator: allocator)
+    }
+
+    package mutating func record(actualReadBytes: Int) -> Bool {
+        sizes.record(actualReadBytes: actualReadBytes) || sizes.nextBufferSize() != sizes.initial
     }
 }

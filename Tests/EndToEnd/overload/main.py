@@ -98,10 +98,10 @@ def try_each(nodes: Nodes, lines: list[Line]) -> None:
 
 
 def crowd(nodes: Nodes, name: str, count: int, requests: bytes, then: bytes = b"") -> None:
-    """Many clients send the same, and read nothing. Meanwhile a login must work."""
+    """Many clients send the same, three of four over TLS, and read nothing. Meanwhile a login must work."""
     with contextlib.ExitStack() as stack:
-        for _ in range(count):
-            connection = stack.enter_context(connect(PORTS[0]))
+        for number in range(count):
+            connection = stack.enter_context(connect(PORTS[0], uses_tls=number % 4 > 0))
             connection.settimeout(0.2)
             with contextlib.suppress(OSError):
                 connection.sendall(DATABASE + requests)
@@ -116,6 +116,7 @@ def crowd(nodes: Nodes, name: str, count: int, requests: bytes, then: bytes = b"
 def try_crowds(nodes: Nodes) -> None:
     value = b"v" * (4 << 20)
     patterns = [(b"*%d" % number).ljust(255, b"?") + b"*" for number in range(255)]
+    crowd(nodes, "idle connections after a large request", 900, encode(b"ECHO", value[:100_000]))
     crowd(nodes, "messages for 900 subscribers", 900, encode(b"SUBSCRIBE", b"news"), encode(b"PUBLISH", b"news", value) * 3)
     crowd(nodes, "messages for many patterns", 200, encode(b"PSUBSCRIBE", *patterns),
           encode(b"PUBLISH", b"".join(b"%d" % number for number in range(255)).ljust(1024, b"a"), b"m") * 10)

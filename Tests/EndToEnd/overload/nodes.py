@@ -3,6 +3,7 @@ import contextlib
 import pathlib
 import re
 import socket
+import ssl
 import subprocess
 import threading
 import time
@@ -24,8 +25,13 @@ ADDRESS_SPACE_MIB = 9 * MEMORY_MIB
 DATABASE = encode(b"SELECT", b"1")
 
 
-def connect(port: int) -> socket.socket:
-    return socket.create_connection(("127.0.0.1", port), timeout=120)
+def connect(port: int, uses_tls: bool = False) -> socket.socket:
+    connection = socket.create_connection(("127.0.0.1", port), timeout=120)
+    if not uses_tls:
+        return connection
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context.wrap_socket(connection)
 
 
 def ask(port: int, requests: bytes, kept: int = 4096) -> bytes:

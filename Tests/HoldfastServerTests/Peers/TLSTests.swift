@@ -18,12 +18,18 @@ import X509
 /// A client at 127.0.0.1 and a server, which exchange bytes when `exchange` is called.
 private struct Link {
     let client = EmbeddedChannel()
-    let server = EmbeddedChannel()
+    let server: EmbeddedChannel
 
-    init(_ outbound: NIOSSLContext, to listener: NIOSSLContext?, host: String) throws {
+    init(
+        _ outbound: NIOSSLContext,
+        to listener: NIOSSLContext?,
+        host: String,
+        server: EmbeddedChannel = EmbeddedChannel()
+    ) throws {
+        self.server = server
         let address = try SocketAddress(ipAddress: "127.0.0.1", port: 1)
         let handler = NIOSSLServerHandler(context: try #require(listener))
-        try server.pipeline.syncOperations.addHandler(handler)
+        try server.pipeline.syncOperations.addHandlers(handler.withSmallBuffers)
         for channel in [server, client] { try channel.connect(to: address).wait() }
         try client.pipeline.syncOperations.addTLSClient(outbound, host: host)
     }
@@ -172,6 +178,65 @@ struct TLSTests {
         let expected: [UInt8] = [1] + large + tail
         let isIntact = try link.received() == expected
         #expect(isIntact)
+    }
+
+    /// Keeps the last buffer that the TLS handler has passed on.
+    private final class Tap: ChannelDuplexHandler {
+        typealias InboundIn = ByteBuffer
+        typealias OutboundIn = ByteBuffer
+
+        var (read, written) = (ByteBuffer(), ByteBuffer())
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            read = unwrapInboundIn(data)
+            context.fireChannelRead(data)
+        }
+
+        func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+            written = unwrapOutboundIn(data)
+            context.write(data, promise: promise)
+        }
+    }
+
+    @Test("with many connections, the pages of both buffers return to the system, after a copy")
+    func pages() throws {
+        let many = (0..<2 * HoldfastTLS.Limits.fewConnections).map { _ in
+            PageReleaser(isAboveTLS: true)
+        }
+        defer { withExtendedLifetime(many) {} }
+        let own = try contexts(keys)
+        let link = try Link(own.outbound, to: own.clientListener, host: "localhost")
+        try link.exchange()
+        let (above, below) = (Tap(), Tap())
+        for (channel, tap) in [(link.server, above), (link.client, below)] {
+            let tls = try channel.pipeline.syncOperations.handler(type: NIOSSLHandler.self)
+            try channel.pipeline.syncOperations.addHandler(
+                tap,
+                position: tap === above ? .after(tls) : .before(tls)
+            )
+        }
+        let sent = [UInt8](repeating: 7, count: 16_000)
+        link.client.writeAndFlush(ByteBuffer(bytes: sent), promise: nil)
+        try link.exchange()
+        let isIntact = try link.received() == sent
+        #expect(isIntact)
+        // A page that was returned reads as zeros.
+        for buffer in [above.read, below.written] {
+            #expect(buffer.readableBytesView.count { $0 == 0 } >= 8_192)
+        }
+    }
+
+    @Test("a channel that has read much keeps only a small buffer")
+    func readBuffers() throws {
+        let buffers = ReadBuffers(sizes: .init(minimum: 2048, initial: 2048, maximum: 65536))
+        var pool = NIOPooledRecvBufferAllocator(capacity: 1, recvAllocator: buffers)
+        let capacities = ([Int](repeating: .max, count: 8) + [Int](repeating: 1, count: 12)).map {
+            count in
+            let capacity = pool.buffer(allocator: ByteBufferAllocator()) { $0.capacity }.1
+            pool.record(actualReadBytes: min(count, capacity))
+            return capacity
+        }
+        #expect(capacities.max() == 65536 && capacities.last == 2048)
     }
 
     private func certificate(of key: P256.Signing.PrivateKey, days: Double) throws -> String {

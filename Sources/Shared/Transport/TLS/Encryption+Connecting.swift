@@ -28,7 +28,10 @@ extension Encryption {
                 on: loop,
                 timeout: timeout,
                 ackTimeout: ackTimeout
-            )
+            ).flatMapThrowing { channel in
+                if self.localNode == nil { try ReadBuffers.use(in: channel) }
+                return channel
+            }
         }
         let connectPlaintext: @Sendable () -> EventLoopFuture<any Channel> = {
             connectTCP().flatMapThrowing { channel in

@@ -87,7 +87,7 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
         }
         let watcher = HandshakeWatcher(encryption, portKind, accepting: context.remoteAddress)
         try context.pipeline.syncOperations.addHandlers(
-            [NIOSSLServerHandler(context: sslContext), RecordWriter(), watcher],
+            NIOSSLServerHandler(context: sslContext).withSmallBuffers + [watcher],
             position: .after(self)
         )
     }
