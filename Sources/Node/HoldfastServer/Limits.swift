@@ -74,6 +74,11 @@ enum Limits {
     /// Maximum bytes of unsent replies per connection; beyond this, no further request starts. The
     /// socket has the same limit.
     static let unsentReplyBytesMax = 1024 * 1024
+    /// If a client reads no reply for so many ticks, the node reads ahead, up to about the largest
+    /// request. After `deadlockTicks` it closes a client from which it can read no more.
+    static let unreadReplyTicks = 10
+    static let pipelineBytesMax = 64 * 1024 * 1024
+    static let deadlockTicks = 200
     /// The capacity of the reply buffer that a connection retains between writes.
     static let replyBytesKept = 1024
     /// The initial buffer capacity for a single reply: enough for a typical session.

@@ -9,7 +9,11 @@ extension Channel {
     /// close it would send them again when a partition heals. Call this on the channel's loop.
     package func reset() {
         _ = (self as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: 1, l_linger: 0))
-        // Closing below the TLS handler does not wait for the peer.
+        closeBelowTLS()
+    }
+
+    /// Closes without waiting for the peer's part of a TLS shutdown.
+    package func closeBelowTLS() {
         guard let tls = try? pipeline.syncOperations.context(handlerType: NIOSSLHandler.self)
         else { return close(promise: nil) }
         tls.close(promise: nil)

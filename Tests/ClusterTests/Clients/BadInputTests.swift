@@ -161,12 +161,11 @@ struct BadInputTests {
             #expect(other.line() == "+OK")
             let greedy = try RawClient(port: port)
             let request = Array("*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n".utf8)
-            // 200 GB of replies, unless the node stops reading. It does, because the sockets fill
-            // up.
+            // 500 GB of replies, unless the node stops reading. It does after 64 MiB of requests.
             let many = [UInt8]((0..<1_000).map { _ in request }.joined())
             var batches = 0
-            while batches < 2_000, greedy.send(many, atMost: .seconds(1)) { batches += 1 }
-            #expect(batches < 2_000, "the node took requests without end")
+            while batches < 5_000, greedy.send(many, atMost: .seconds(1)) { batches += 1 }
+            #expect(batches < 5_000, "the node took requests without end")
             let memory = try cluster.residentBytes("n1")
             #expect(memory < 400 << 20, "\(memory >> 20) MiB resident")
             for _ in 0..<100 {

@@ -132,6 +132,77 @@ struct ClientMemoryTests {
         #expect((bench.node.shared.memory.withLockedValue(\.clients.bytes) == 0) == isShort)
     }
 
+    /// A socket that counts its reads, and takes no reply until `drain`.
+    private final class FullSocket: ChannelOutboundHandler {
+        typealias OutboundIn = ByteBuffer
+
+        var reads = 0
+        private var promises: [EventLoopPromise<Void>?] = []
+
+        /// Fills the socket of the node's client with a reply.
+        init(_ bench: TestNode) throws {
+            try bench.channel.pipeline.syncOperations.addHandler(self)
+            bench.receive("GET a\r\n")
+            bench.complete(bench.target(0), with: .bulk(ClientMemoryTests.value))
+            bench.connection.flush()
+            bench.channel.isWritable = false
+            bench.connection.readComplete()
+            reads = 0
+        }
+
+        func read(context: ChannelHandlerContext) { reads += 1 }
+
+        func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+            promises.append(promise)
+        }
+
+        func drain() { for promise in exchange(&promises, with: []) { promise?.succeed() } }
+    }
+
+    @Test("a pipeline whose replies are not read is read ahead, counted, and closed at its limit")
+    func longPipeline() throws {
+        let bench = try TestNode()
+        let (socket, connection) = (try FullSocket(bench), bench.connection)
+        defer { socket.drain() }
+        let ticks = (1...100).first { _ in
+            connection.tick()
+            return socket.reads > 0
+        }
+        #expect(ticks == HoldfastServer.Limits.unreadReplyTicks)
+        for _ in 0...HoldfastServer.Limits.deadlockTicks { connection.tick() }
+        #expect(connection.isOpen, "the node does not block a client that it reads from")
+        let requests = ByteBuffer(string: String(repeating: "GET abc\r\n", count: 100_000))
+        while connection.isReading, socket.reads < 100 {
+            var bytes = requests
+            connection.received(&bytes)
+            connection.readComplete()
+            bench.reactor.core.serveConnections(until: .distantFuture)
+        }
+        let most = HoldfastServer.Limits.pipelineBytesMax
+        #expect((most..<most + 1_000_000).contains(connection.parser.bufferedBytes))
+        // The parser keeps its storage while the requests are taken from it.
+        for _ in 0..<200_000 { _ = connection.parser.next() }
+        #expect(connection.parser.bufferedBytes < most && connection.heldBytes >= most)
+        bench.receive(String(repeating: "GET abc\r\n", count: 200_000))
+        connection.tick()
+        #expect(!connection.isOpen)
+        #expect(bench.node.shared.memory.withLockedValue(\.clients.evictedCount) == 1)
+    }
+
+    @Test("a client that reads slowly is neither read ahead nor closed")
+    func slowReader() throws {
+        let bench = try TestNode()
+        let socket = try FullSocket(bench)
+        defer { socket.drain() }
+        for _ in 0..<10 {
+            for _ in 1..<HoldfastServer.Limits.unreadReplyTicks { bench.connection.tick() }
+            socket.drain()
+            bench.connection.flush()
+        }
+        #expect(socket.reads == 0 && bench.connection.isOpen)
+        #expect(bench.connection.output.hasLargeReplies)
+    }
+
     @Test("a client that reads has longer, but not for ever")
     func reading() throws {
         let bench = try TestNode()

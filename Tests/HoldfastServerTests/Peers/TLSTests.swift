@@ -12,6 +12,7 @@ import Testing
 import X509
 
 @testable import ClusterConfig
+@testable import HoldfastServer
 @testable import HoldfastTLS
 @testable import Transport
 
@@ -237,6 +238,25 @@ struct TLSTests {
             return capacity
         }
         #expect(capacities.max() == 65536 && capacities.last == 2048)
+    }
+
+    @Test("an evicted client gets its error, and its connection ends without a wait for it")
+    func eviction() throws {
+        let (own, bench) = (try contexts(keys), try TestNode())
+        let link = try Link(
+            own.outbound,
+            to: own.clientListener,
+            host: "localhost",
+            server: bench.channel
+        )
+        try link.exchange()
+        bench.connection.evict(limit: 1)
+        #expect(!bench.channel.isActive)
+        while let bytes = try bench.channel.readOutbound(as: ByteBuffer.self) {
+            try link.client.writeInbound(bytes)
+        }
+        let reply = try #require(try link.client.readInbound(as: ByteBuffer.self))
+        #expect(String(buffer: reply).hasPrefix("-OVERLOADED"))
     }
 
     private func certificate(of key: P256.Signing.PrivateKey, days: Double) throws -> String {

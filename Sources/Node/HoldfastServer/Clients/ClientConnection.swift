@@ -69,6 +69,8 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     private var isFlushPending = false
     /// What the connection has reported to `ClientMemory`.
     private var countedBytes = 0
+    /// The length of a pipeline that was read ahead. The parser frees it only at its end.
+    private var readAheadBytes = 0
 
     init(_ channel: any Channel, _ port: ClientPort, _ reactor: Reactor) {
         self.reactor = reactor
@@ -111,6 +113,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         dispatcher.received(byteCount: bytes.readableBytes)
         upload.bytes += bytes.readableBytes
         parser.feed(&bytes)
+        if readAheadBytes > 0 || awaitsEndOfPipeline { readAheadBytes = parser.bufferedBytes }
         if parser.bufferedBytes >= Limits.readAheadMax { countMemory() }
         serveLater()
     }
@@ -149,9 +152,15 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
             && (hold == nil || parser.bufferedBytes < Limits.readAheadMax)
     }
 
+    /// Whether the client may read its replies only after it has sent all requests.
+    private var awaitsEndOfPipeline: Bool {
+        output.stalledTicks >= Limits.unreadReplyTicks && !state.isBeforeLogin
+            && parser.bufferedBytes < Limits.pipelineBytesMax
+    }
+
     private func readIfNeeded() {
         guard !isReading, isOpen, !hasInputEnded, mayReadOn,
-            wantsInput && channel.isWritable
+            wantsInput && channel.isWritable || awaitsEndOfPipeline
                 // A node limits what it sends, and may recall it at any time.
                 || (dispatcher.isListening || state.isFromNode) && !state.isBeforeLogin
                     && parser.bufferedBytes < Limits.listenedBytesMax
@@ -183,6 +192,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     }
 
     private func endServing() -> Bool {
+        if pipeline.isEmpty { readAheadBytes = 0 }
         countMemory()
         isQueued = false
         // After the end of the input, close unless a wait or a full pipeline has left requests
@@ -273,6 +283,14 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         // What waits for the node must be checked again.
         if reactor.view.access.stage == .starting || hold != nil { serveLater() }
         if output.hasLargeReplies { countMemory() }
+        if output.unconfirmedBytes > 0 {
+            output.stalledTicks += 1
+            readIfNeeded()
+        }
+        // If neither side reads, both would wait forever.
+        if output.stalledTicks > Limits.deadlockTicks, !isReading, !hasInputEnded {
+            return drop("closed a client that reads no replies of a long pipeline", "OVERLOADED")
+        }
         guard isShortOfMemory else { return }
         if pipeline.running(pipeline.front) != nil {
             reactor.core.memory.largeRequests.extendTurn(of: id, at: reactor.ticks)
@@ -281,13 +299,9 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         {
             upload.ticks += 1
             guard upload.ticks > Limits.stalledRequestTicks else { return }
-            reactor.node.logger.warning(
+            drop(
                 "closed a client that stalls within a large request, because memory is short",
-                metadata: ["client": "\(remoteEndpoint)", "bytes": "\(heldBytes)"]
-            )
-            reactor.node.shared.memory.withLockedValue { $0.clients.evict(clientID) }
-            close(
-                with: .notDone("OVERLOADED memory is short, and the rest of this request is late")
+                "OVERLOADED memory is short, and the rest of this request is late"
             )
         }
     }
@@ -389,8 +403,8 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
 
     var heldBytes: Int {
         // A parsed request has a copy of its arguments, and a forwarded one another.
-        parser.bufferedBytes + (state.isFromNode ? 2 : 3) * pipeline.requestBytes + pipeline.count
-            * Limits.requestBytes
+        max(parser.bufferedBytes, readAheadBytes) + pipeline.count * Limits.requestBytes
+            + (state.isFromNode ? 2 : 3) * pipeline.requestBytes
             + state.transactionBytes + subscriptions.memoryBytes + dispatcher.planBytes
             + pipeline.replyBytes + output.heldBytes + arrivingBytes
     }
@@ -405,36 +419,26 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     }
 
     func evict(limit: Int) {
-        reactor.node.logger.warning(
+        drop(
             "closed the client that holds the most memory in its application: all hold too much",
-            metadata: [
-                "client": "\(remoteEndpoint)", "bytes": "\(heldBytes)", "limit": "\(limit)",
-                "is-node": "\(state.isFromNode)",
-            ]
-        )
-        close(
-            with: .notDone(
-                "OVERLOADED the clients of this node hold more than \(limit) bytes, "
-                    + "and this one most in its application"
-            )
+            "OVERLOADED the clients of this node hold more than \(limit) bytes, "
+                + "and this one most in its application",
+            ["limit": "\(limit)", "is-node": "\(state.isFromNode)"]
         )
     }
 
     private func dropUnread() {
-        reactor.node.logger.warning(
+        drop(
             "dropped the unread requests of a client that has closed, because many did so at once",
-            metadata: ["client": "\(remoteEndpoint)"]
+            "OVERLOADED too many clients have closed before their requests were read"
         )
-        reactor.node.shared.memory.withLockedValue { $0.clients.evict(clientID) }
-        close(
-            with: .notDone(
-                "OVERLOADED too many clients have closed before their requests were read"
-            )
-        )
-        channel.reset()
     }
 
-    private func close(with error: ErrorReply) {
+    private func drop(_ message: Logger.Message, _ text: String, _ details: Logger.Metadata = [:]) {
+        let client: Logger.Metadata = ["client": "\(remoteEndpoint)", "bytes": "\(heldBytes)"]
+        reactor.node.logger.warning(message, metadata: client.merging(details) { $1 })
+        reactor.node.shared.memory.withLockedValue { $0.clients.evict(clientID) }
+        let error = ErrorReply.notDone(text)
         // With replies outstanding, the client would take the error for one of them.
         if pipeline.isEmpty, output.unsentBytes == 0 {
             refuse(error)
@@ -458,13 +462,14 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         closeWhenDone()
     }
 
-    /// Closes without further replies. A TLS connection may take seconds for that.
+    /// Closes without further replies, and at once: its requests are no longer counted.
     func close() {
         phase = .closed
         dispatcher.close()
         output.discard()
         parser = RequestParser(limits: parser.limits)
         channel.close(promise: nil)
+        channel.closeBelowTLS()
     }
 
     /// Handles the end of the channel.

@@ -16,6 +16,8 @@ final class ReplyOutput {
     private(set) var unconfirmedBytes = 0
     /// Those since the last such write. A report costs too much to ask for with each reply.
     private var unwatchedBytes = 0
+    /// The ticks with `unconfirmedBytes` since the last report.
+    var stalledTicks = 0
 
     init(_ client: ClientState, _ node: NodeView) {
         self.client = client
@@ -127,7 +129,7 @@ final class ReplyOutput {
         unconfirmedBytes += count
         let promise = connection.channel.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenSuccess {
-            self.unconfirmedBytes -= count
+            (self.unconfirmedBytes, self.stalledTicks) = (self.unconfirmedBytes - count, 0)
             if self.hasLargeReplies { connection.flushLater() }
             connection.serveLater()
         }
