@@ -79,6 +79,8 @@ enum Limits {
     static let unreadReplyTicks = 10
     static let pipelineBytesMax = 64 * 1024 * 1024
     static let deadlockTicks = 200
+    /// What an idle connection costs, rounded up from docs/reference/memory.md.
+    static let connectionBytes = (plain: 10 * 1024, tls: 40 * 1024)
     /// The capacity of the reply buffer that a connection retains between writes.
     static let replyBytesKept = 1024
     /// The initial buffer capacity for a single reply: enough for a typical session.

@@ -131,8 +131,10 @@ package final class HttpServer: Sendable {
 
     private var configuredLimit: Int { state.withLockedValue { $0.configuredLimit } }
 
-    /// The configured limit, or fewer if the limit of open files leaves no more.
-    var connectionsMax: Int { min(configuredLimit, fitting(node?.clientCount ?? 0)) }
+    /// The configured limit, or fewer if the limit of open files or the memory leaves no more.
+    var connectionsMax: Int {
+        min(configuredLimit, fitting(node?.clientCount ?? 0), node?.spareConnections ?? .max)
+    }
 
     func opened(_ connection: HttpConnection) {
         connections.add(connection)
@@ -159,7 +161,7 @@ package final class HttpServer: Sendable {
             metadata: [
                 "limit": "\(limit)",
                 "raise": limit < configuredLimit
-                    ? "the limit of open files" : "limits.http-connections",
+                    ? "the limit of open files, or the memory" : "limits.http-connections",
             ]
         )
     }

@@ -8,6 +8,8 @@ package protocol NodeReports: AnyObject, Sendable {
     var stuckLoops: [Int] { get }
     /// The number of RESP clients. They share the limit of open files with HTTP connections.
     var clientCount: Int { get }
+    /// How many HTTP connections the memory allows beside them.
+    var spareConnections: Int { get }
     /// The time of this host since 1970, unless the others outvote it.
     var agreedMilliseconds: Int64 { get }
     func record(httpConnections: Int)

@@ -4,10 +4,12 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOEmbedded
 import RaftCore
+import TestKit
 import Testing
 
 @testable import ClusterConfig
 @testable import HoldfastServer
+@testable import HttpPort
 @testable import NodeCore
 @testable import Requests
 
@@ -201,6 +203,32 @@ struct ClientMemoryTests {
         }
         #expect(socket.reads == 0 && bench.connection.isOpen)
         #expect(bench.connection.output.hasLargeReplies)
+    }
+
+    @Test("the memory beside the data limits the connections, by what each costs")
+    func connections() throws {
+        var limits = ServerLimits()
+        limits.memoryBytesMax = 256 << 20
+        #expect(limits.connectionsMax(hasTLS: true, hostBytes: .max) == 2_457)
+        #expect(limits.connectionsMax(hasTLS: false, hostBytes: .max) == 9_830)
+        #expect(limits.connectionsMax(hasTLS: true, hostBytes: 448 << 20) == 1_843)
+        #expect(limits.connectionsMax(hasTLS: true, hostBytes: 64 << 20) == 1_228)
+        let bench = try TestNode()
+        bench.node.limits = limits
+        #expect(bench.node.limits.clientsMax < limits.clientsMax)
+    }
+
+    @Test("HTTP connections get the memory that RESP clients leave, and always a few")
+    func httpConnections() throws {
+        let bench = try TestNode()
+        bench.node.limits.memoryBytesMax = 256 << 20
+        let server = HttpServer(connectionsMax: 16_384, bench.words.logger)
+        server.stage = .running(ObservedNode(bench.node, LocalClient(bench.reactors)))
+        let all = server.connectionsMax
+        for _ in 0..<100 { _ = bench.node.board.open(limit: .max) }
+        #expect(all < 10_000 && server.connectionsMax == all - 100)
+        for _ in 0..<all { _ = bench.node.board.open(limit: .max) }
+        #expect(server.connectionsMax == 384)
     }
 
     @Test("a client that reads has longer, but not for ever")

@@ -4,6 +4,7 @@
 import ClusterConfig
 import Glibc
 import NIOCore
+import NodeCore
 import TextFiles
 
 struct HostLimits {
@@ -96,6 +97,13 @@ extension ServerLimits {
 
     /// Read once, before any data is loaded: `bytesWithinOwnLimits` changes with the mappings.
     private static let hostBytes = min(HostLimits().bytes, HostLimits().bytesWithinOwnLimits)
+
+    /// Returns how many connections fit into three eighths of the memory beside the data.
+    func connectionsMax(hasTLS: Bool, hostBytes: Int = hostBytes) -> Int {
+        let host = min(hostBytes, MemoryGovernor.hostBytes(forLimit: memoryBytesMax))
+        let cost = hasTLS ? Limits.connectionBytes.tls : Limits.connectionBytes.plain
+        return max(host - memoryBytesMax, 128 << 20) / 8 * 3 / cost
+    }
 
     /// The limits as this process applies them.
     var inForce: ServerLimits {

@@ -137,9 +137,15 @@ final class NodeContext: Sendable {
 
     /// The limits in force. Reactors use their own copies.
     var limits: ServerLimits {
-        get { currentLimits.withLockedValue { $0 } }
+        get {
+            var limits = currentLimits.withLockedValue { $0 }
+            limits.clientsMax = min(limits.clientsMax, limits.connectionsMax(hasTLS: hasTLS))
+            return limits
+        }
         set { currentLimits.withLockedValue { $0 = newValue } }
     }
+
+    var hasTLS: Bool { configuration.transport?.clients(of: localNode) ?? .plain != .plain }
 
     static var unixSeconds: UInt64 { WallClock.now().millisecondsSince1970 / 1_000 }
 

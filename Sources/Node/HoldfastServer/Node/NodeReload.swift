@@ -144,7 +144,7 @@ final class NodeReload: Sendable {
 
     private func apply(_ limits: ServerLimits) {
         context.limits = limits
-        reactors.execute { $0.apply(limits) }
+        reactors.execute { $0.apply($0.node.limits) }
     }
 
     /// Reports the settings that differ from those at startup, and were not applied.

@@ -54,6 +54,10 @@ final class ObservedNode: NodeReports {
     }
 
     var clientCount: Int { context.board.clientCounts.clients }
+    var spareConnections: Int {
+        let all = context.limits.connectionsMax(hasTLS: context.hasTLS)
+        return max(all - clientCount, Limits.filesReservedForHTTP)
+    }
     func record(httpConnections: Int) { context.board.httpConnections = httpConnections }
     func notReadyReason() async -> String? { await notReady.value() }
     func cannotCheckReason() async -> String? { await cannotCheck.value() }
