@@ -76,7 +76,7 @@ struct ProxyTests {
     func unreadReplies() {
         let client = bench.client(sending: "GETDEL a\r\n")
         client.isWritable = false
-        bench.tick(ProxyLimits.requestTicks)
+        bench.tick(ProxyLimits.stallTicks)
         bench.link.breaks()
         client.isWritable = true
         bench.tick()
@@ -99,15 +99,129 @@ struct ProxyTests {
         #expect(bench.link.requests() == ["#9! SET a 1"])
     }
 
-    @Test("a request that breaks every link is given up")
+    @Test("a request that breaks every link of a ready cluster is repeated for about ten seconds")
     func poison() {
         let client = bench.client(sending: "GET a\r\n")
-        for _ in 0..<ProxyLimits.sendingsMax {
-            #expect(client.text() == "" && bench.link.requests() == ["GET a"])
+        for _ in 0..<ProxyLimits.stallTicks + 30 {
             bench.link.breaks()
             bench.tick()
         }
         #expect(client.text().contains("nothing was done") && client.delegate != nil)
+        #expect(bench.links.count == ProxyLimits.setbacksMax)
+    }
+
+    @Test(
+        "a write in doubt is never answered as not done, unless the log says so",
+        arguments: [
+            ("OOM full; nothing was done [holdfast:decided]", "-OOM full; nothing was done"),
+            ("OOM full; nothing was done [holdfast:refused]", "the outcome is unknown"),
+            ("ERR Protocol error: too large", "the outcome is unknown"),
+            ("OVERLOADED too much; nothing was done", nil),
+            ("ERR max number of clients reached", nil),
+        ] as [(String, String?)]
+    )
+    func inDoubt(error: String, expected: String?) {
+        let client = bench.client(sending: "APPEND a b\r\nDEL c\r\n")
+        bench.link.breaks()
+        bench.tick()
+        bench.link.receive("-\(error)\r\n:1\r\n")
+        guard let expected else { return #expect(client.text() == "" && bench.link.wasReset) }
+        let text = client.text()
+        #expect(text.contains(expected) && text.hasSuffix("\r\n:1\r\n") && bench.links.count == 2)
+    }
+
+    @Test("in an outage each request of a shared connection ends a minute after its arrival")
+    func arrivals() {
+        bench.pulses = [:]
+        let client = bench.client()
+        var answered = 0
+        for tick in 0..<2 * ProxyLimits.requestTicks {
+            client.receive("GET a\r\n")
+            bench.tick()
+            answered += client.text().utf8.count { $0 == 10 }
+            #expect(answered == max(0, tick + 1 - ProxyLimits.requestTicks))
+        }
+    }
+
+    @Test("many open writes stop pipelining, and an old one stops all new ones")
+    func window() {
+        let writes = String(repeating: "SET a 1\r\n", count: ProxyLimits.requestsMax)
+        let sent = (0..<10).map { _ in
+            _ = bench.client(sending: writes)
+            return bench.link.requests().count
+        }
+        #expect(sent == Array(repeating: ProxyLimits.requestsMax, count: 8) + [1, 1])
+        let client = bench.client()
+        var count = sent.reduce(0, +)
+        while count <= ProxyLimits.windowWrites {
+            client.receive("SET b 1\r\n")
+            guard bench.link.requests().count == 1 else { break }
+            bench.link.receive("+OK\r\n")
+            count += 1
+        }
+        #expect(count == ProxyLimits.windowWrites)
+        bench.links[0].receive("+OK\r\n")
+        bench.links[0].receive("+OK\r\n")
+        bench.tick()
+        #expect(bench.link.requests().count == 1)
+    }
+
+    @Test("a script's sum is sent as its text, until SCRIPT FLUSH")
+    func scripts() {
+        let sum = bench.proxy.reader.secrets.sum(ofScript: Array("text".utf8))
+        let client = bench.client()
+        let sent = ["EVAL text 0", "evalsha \(sum) 0", "SCRIPT FLUSH", "EVALSHA \(sum) 0"].map {
+            client.receive($0 + "\r\n")
+            defer { bench.link.receive("+OK\r\n") }
+            return bench.link.requests()
+        }
+        #expect(sent[1] == ["#1 EVAL text 0"] && sent[3] == ["#3 EVALSHA \(sum) 0"])
+    }
+
+    @Test("a client moves again after its last subscription", arguments: ["*", ">"])
+    func formerSubscriber(type: String) {
+        func push(_ word: String, _ last: String) -> String {
+            "\(type)3\r\n$\(word.count)\r\n\(word)\r\n$1\r\na\r\n\(last)\r\n"
+        }
+        let client = bench.client(sending: type == ">" ? "HELLO 3\r\n" : "PING\r\n")
+        client.receive("SUBSCRIBE a b\r\nPSUBSCRIBE a\r\nUNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nGET a\r\n")
+        let replies = [
+            "+OK\r\n", push("subscribe", ":1"), push("message", "$2\r\n:0"),
+            push("subscribe", ":2"),
+            push("psubscribe", ":3"), push("unsubscribe", ":2"), push("unsubscribe", ":1"),
+            push("message", "$0\r\n"), push("punsubscribe", ":0"),
+        ]
+        for reply in replies {
+            #expect(!bench.link.requests().contains("GET a"))
+            bench.link.receive(reply)
+        }
+        #expect(client.text() == replies.joined() && bench.link.requests() == ["GET a"])
+        bench.link.breaks()
+        bench.tick()
+        #expect(client.delegate != nil && bench.links.count == 2)
+    }
+
+    @Test(
+        "a client that reads only after its whole pipeline is read on, or closed",
+        arguments: [true, false]
+    )
+    func longPipeline(fits: Bool) {
+        let client = bench.client(sending: String(repeating: "GET a\r\n", count: 1_000))
+        client.isWritable = false
+        bench.tick(2)
+        #expect(client.isReading)
+        if !fits { bench.proxy.memory.clientBytes += ProxyLimits.heldBytesMax }
+        bench.tick(ProxyLimits.stallTicks)
+        #expect(client.wasReset != fits)
+    }
+
+    @Test("a node that takes no new link makes the proxy unready")
+    func refusedLink() {
+        let client = TestSocket()
+        client.delegate = bench.proxy.accept(client)
+        client.receive("GET a\r\n")
+        bench.links[0].breaks()
+        #expect(bench.proxy.nodes.map(\.problem) == ["is broken", nil, nil])
     }
 
     @Test("a paused proxy sends no write whose client has gone", arguments: [true, false])
@@ -199,13 +313,13 @@ struct ProxyTests {
         #expect(client.text() == "")
         bench.tick()
         #expect(client.text().hasPrefix("-UNAVAILABLE") && client.delegate == nil)
-        #expect(bench.links.flatMap { $0.requests() } == ["MULTI"])
+        #expect(bench.links.flatMap { $0.requests() }.allSatisfy { $0 == "MULTI" })
     }
 
-    @Test("a timeout of nine seconds comes after the end of a HELLO, and before any other error")
+    @Test("a timeout of 55 seconds comes after the end of a HELLO, and before any other error")
     func helloInOutage() {
         let clients = ["HELLO 3\r\n", "GET a\r\n"].map(bench.client(sending:))
-        bench.tick(9_000 / ProxyLimits.tickMilliseconds)
+        bench.tick(55_000 / ProxyLimits.tickMilliseconds)
         #expect(clients[0].text().hasPrefix("-UNAVAILABLE") && clients[0].delegate == nil)
         #expect(clients[1].text() == "" && clients[1].delegate != nil)
     }
@@ -247,10 +361,10 @@ struct ProxyTests {
     func memory() {
         let start =
             "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n" + String(repeating: "x", count: 50_000)
-        bench.proxy.counts.heldBytes += ProxyLimits.heldBytesMax
+        bench.proxy.memory.clientBytes += ProxyLimits.heldBytesMax
         let clients = [start, start, "GET a\r\n"].map(bench.client)
         #expect(clients.map(\.isReading) == [true, false, true])
-        bench.tick(ProxyLimits.requestTicks + 2)
+        bench.tick(ProxyLimits.stallTicks + 2)
         #expect(clients[0].delegate == nil && clients[1].isReading)
     }
 
@@ -259,7 +373,7 @@ struct ProxyTests {
         let size = ProxyLimits.replyBytesMax
         let replies = [
             "GET a": "$\(2 * size)\r\n" + String(repeating: "x", count: size),
-            "SUBSCRIBE a": "*3\r\n",
+            "SUBSCRIBE a": "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n",
         ]
         for (request, reply) in replies {
             let client = bench.client(sending: request + "\r\n")

@@ -107,6 +107,35 @@ struct ReceiptTests {
         #expect(send(0, from: 1, of: 5) == count(limits.senders + limits.total + 3))
     }
 
+    @Test("a full table refuses a proxy's new writes, except its oldest, and drops no receipt")
+    mutating func fullTable() {
+        _ = machine.apply(.raiseLevel(.latest))
+        let each = ReceiptLimits.proxies.total / 4
+        for number in 0..<4 * each { _ = send(1 + number % each, from: number / each, of: 5) }
+        #expect(send(each + 1, from: 0, of: 5) == .refused(.tooManySenders))
+        #expect(send(1, from: 0, of: 5) == count(1))
+        #expect(send(0, from: 0, of: 5) == count(4 * each + 1))
+        #expect(send(each + 1, oldest: 9, from: 0, of: 5) == count(4 * each + 2))
+    }
+
+    @Test("the repeat of a large GETEX gets its value while the key is unchanged")
+    mutating func largeLoads() throws {
+        _ = machine.apply(.raiseLevel(.latest))
+        let value = String(repeating: "v", count: 300_000)
+        try machine.run("SET k \(value)")
+        let load = try keyCommand("GETEX k EX 100")
+        func replies() -> [Outcome] {
+            (0..<UInt64(40)).map {
+                var id = ForwardID(sender: 1, number: $0, oldest: 0, lane: $0)
+                id.application = .default
+                return machine.apply(.forwarded(load, id))
+            }
+        }
+        #expect((replies() + replies()).allSatisfy { $0 == .reply(.text(value)) })
+        try machine.run("SET k other")
+        #expect(replies().last == .refused(.forgotten))
+    }
+
     @Test("a snapshot has the numbers but not the replies, and both replicas stay equal")
     mutating func snapshot() throws {
         for number in [300, 5, 70_000] { _ = send(number, oldest: 3) }

@@ -147,16 +147,21 @@ package final class ForwardNumbers {
     package private(set) var oldest: UInt64 = 0
     /// For each number from `oldest` on.
     private var isOpen = CircularBuffer<Bool>()
+    package private(set) var openCount = 0
+    /// How many numbers were opened from `oldest` on.
+    package var span: Int { isOpen.count }
 
     package init(sender: UInt64) { self.sender = sender }
 
     package func open() -> UInt64 {
         isOpen.append(true)
+        openCount += 1
         return oldest + UInt64(isOpen.count - 1)
     }
 
     package func close(_ number: UInt64) {
         isOpen[offset: Int(number - oldest)] = false
+        openCount -= 1
         while isOpen.first == false {
             isOpen.removeFirst()
             oldest += 1

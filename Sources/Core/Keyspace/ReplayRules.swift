@@ -54,4 +54,6 @@ extension ClusterLevel {
 
     /// Sessions are recognized by `SessionFormat`, and keys can have owners.
     package static var recognizedSessions: Self { seventh }
+    /// A full table of receipts refuses a proxy's new writes, and drops no receipt.
+    package static var keptReceipts: Self { seventh }
 }

@@ -16,6 +16,8 @@ struct ClientSetup {
     private(set) var transaction = Transaction()
     /// No node holds these: each save names its own.
     var seenMarks = SeenMarks()
+    /// These cannot be restored, because the client may have missed a message.
+    var subscriptions = Subscriptions()
 
     struct Transaction {
         fileprivate var watches: [ByteBuffer] = []

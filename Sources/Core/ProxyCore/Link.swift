@@ -23,6 +23,8 @@ final class Link: SocketDelegate {
     private(set) var keptSetup: [ByteBuffer] = []
     /// Whether the client has got the start of the current reply.
     private(set) var isStreaming = false
+    /// Whether that is a message for a subscriber.
+    private var isInMessage = false
     private(set) var socket: (any ProxySocket)?
 
     private unowned let proxy: Proxy
@@ -39,6 +41,7 @@ final class Link: SocketDelegate {
     init(to address: Pulse.Member, _ proxy: Proxy) {
         (node, createdAt, self.proxy) = (address.id, proxy.checkedAt, proxy)
         socket = proxy.host.connect(to: address, for: self)
+        proxy.memory.linkCount += 1
         logIn()
     }
 
@@ -58,7 +61,8 @@ final class Link: SocketDelegate {
 
     func tick() {
         guard isCounted, proxy.ticks - usedAt >= ProxyLimits.patienceTicks else { return }
-        if proxy.pool.exemptsStalledLink() { isCounted = false }
+        let hasRoom = 2 * proxy.memory.linkCount * ProxyLimits.linkBytes < ProxyLimits.heldBytesMax
+        if hasRoom, proxy.pool.exemptsStalledLink() { isCounted = false }
     }
 
     /// Returns the link to the pool. With `setup`, its client may come back.
@@ -90,6 +94,7 @@ final class Link: SocketDelegate {
 
     func drop() {
         (client, isCounted) = (nil, false)
+        if socket != nil { proxy.memory.linkCount -= 1 }
         socket.take()?.reset()
     }
 
@@ -107,55 +112,49 @@ final class Link: SocketDelegate {
         usedAt = proxy.ticks
         let client = client
         defer { client?.advance() }
-        if let client, client.isSubscriber { return client.pass(bytes) }
         scanner.feed(&bytes)
         do {
             while socket != nil, let reply = try scanner.next() { take(reply) }
         } catch {
             return closed(because: "sent an invalid reply")
         }
-        let limit = proxy.isShortOfMemory ? ProxyLimits.smallBytes : ProxyLimits.replyBytesMax
+        let limit = proxy.memory.isShort ? ProxyLimits.smallBytes : ProxyLimits.replyBytesMax
         guard isReady, scanner.bufferedBytes > (isStreaming ? 0 : limit), let client = self.client
         else { return }
-        isStreaming = true
-        client.pass(scanner.takePart())
+        let part = scanner.takePart()
+        if !isStreaming { (isStreaming, isInMessage) = (true, client.isMessage(part)) }
+        if isInMessage { client.write(part) } else { client.pass(part) }
     }
 
     private func take(_ reply: ByteBuffer) {
-        let refusal = isStreaming ? nil : reply.asError.map(NodeError.init)
-        let error = refusal?.error
+        let isMessage = isStreaming ? isInMessage : client?.isMessage(reply) == true
+        let received = isStreaming ? nil : reply.asError
         isStreaming = false
+        guard !isMessage else { return client?.write(reply) ?? () }
         guard let isClients = expected.popFirst() else {
             guard let client, client.hasRequestsInFlight else {
-                return closed(because: "replies: \(error?.text ?? "without a request")")
+                return closed(because: "replies: \(received?.text ?? "without a request")")
             }
-            return client.take(reply, refusal)
+            return client.take(reply, received)
         }
-        guard let refusal, let error else { return }
+        guard let error = received else { return }
         // The client logs in again, and sees the error itself.
-        if isClients, !refusal.suitsOtherNode, error.code != "OVERLOADED" { client?.close() }
-        if !isClients, error.isDenial { proxy.refusedLogin(at: node, error) }
+        if isClients, !error.isTooManyClients, !["UNAVAILABLE", "OVERLOADED"].contains(error.code) {
+            client?.close()
+        }
+        if !isClients, error.isDenial {
+            proxy.refused(at: node, "refuses the proxy's login: \(error.text)")
+        }
         closed(because: "replies: \(error.text)")
     }
 
     func becameWritable() { client?.advance() }
 
     func closed(because reason: String) {
+        // The older connection for pulses may still work, as after a change of keys.
+        if !isOpen { proxy.refused(at: node, reason) }
         guard let client else { return drop() }
         client.leaveNode(.brokenLink, reason)
         client.advance()
-    }
-}
-
-/// An error from a node, without its code.
-struct NodeError {
-    let error: ErrorReply
-    /// Whether the node itself says that it cannot serve. A script can return any error.
-    let suitsOtherNode: Bool
-
-    init(_ received: ErrorReply) {
-        let (error, isDecided) = received.withoutCode
-        self.error = error
-        suitsOtherNode = error.isTooManyClients || !isDecided && error.code == "UNAVAILABLE"
     }
 }

@@ -57,6 +57,14 @@ struct NodeRanking {
 
     // MARK: Input
 
+    /// Takes new members, and the present addresses of known ones.
+    mutating func learn(_ members: [Pulse.Member]) {
+        for member in members {
+            if self[member.id] == nil { nodes.append(Node(addresses: [member])) }
+            change(member.id) { $0.addresses[0] = member }
+        }
+    }
+
     mutating func asked(_ id: UInt64) {
         change(id) { [ticks] in $0.silentSince = $0.silentSince ?? ticks }
     }

@@ -15,6 +15,8 @@ package final class Proxy {
     let reader: RequestReader
     let pool: LinkPool
     var ranking: NodeRanking
+    var memory = ProxyMemory()
+    var scripts = KnownScripts()
     var ticks: Int { ranking.ticks }
 
     private let clientsMax: Int
@@ -28,6 +30,7 @@ package final class Proxy {
     private var reported: [UInt64: Set<String>] = [:]
 
     private let numbers: ForwardNumbers
+    private let window: (open: Int, span: Int)
     private var unnumberedUntil = 0
     /// The milliseconds at which the proxy last knew that it had not paused.
     private(set) var checkedAt: UInt64 = 0
@@ -35,8 +38,6 @@ package final class Proxy {
         patience: ProxyLimits.patienceTicks,
         tickMilliseconds: ProxyLimits.tickMilliseconds
     )
-    /// The client that may read a large request while memory is short.
-    private var largeReader: (client: ProxyClient, since: Int)?
 
     /// Call `tick` once the host can connect, and then every `ProxyLimits.tickMilliseconds`.
     package init(
@@ -44,12 +45,13 @@ package final class Proxy {
         cluster: String?,
         clientsMax: Int,
         links: Int = ProxyLimits.links,
+        window: (open: Int, span: Int) = (ProxyLimits.openWritesMax, ProxyLimits.windowWrites),
         secrets: any SessionSecrets,
         host: any ProxyHost
     ) {
         (self.clientsMax, self.host, pool) = (clientsMax, host, LinkPool(limit: links))
         reader = RequestReader(secrets: secrets, bounds: RequestBounds(valueBytesMax: 1 << 20))
-        ranking = NodeRanking(members, cluster: cluster)
+        (ranking, self.window) = (NodeRanking(members, cluster: cluster), window)
         numbers = ForwardNumbers(sender: secrets.mintSeed().low)
     }
 
@@ -124,9 +126,13 @@ package final class Proxy {
         login.map { ByteBuffer(request: .words("AUTH", $0.name, $0.password)) }
     }
 
-    func refusedLogin(at node: UInt64, _ error: ErrorReply) {
-        pulseLinks.first { $0.node == node }?.refusedLogin(error)
+    /// Stops using a node that takes no new link.
+    func refused(at node: UInt64, _ reason: String) {
+        pulseLinks.first { $0.node == node }?.closed(because: reason)
     }
+
+    /// Adds the members that the operator's addresses or files name now.
+    package func learn(_ members: [Pulse.Member]) { ranking.learn(members) }
 
     func standing(of node: UInt64) -> NodeRanking.Standing {
         if let known = standings[node] { return known }
@@ -141,7 +147,8 @@ package final class Proxy {
     }
 
     var problems: [String] {
-        nodes.compactMap { node in node.problem.map { "node \(node.id) \($0)" } }
+        guard !nodes.isEmpty else { return ["no node has answered yet"] }
+        return nodes.compactMap { node in node.problem.map { "node \(node.id) \($0)" } }
     }
 
     /// Why a request would fail now; `nil` if it would be served.
@@ -171,6 +178,12 @@ package final class Proxy {
     // MARK: Writes
 
     package var isNumbering: Bool { ticks >= unnumberedUntil }
+    var isWindowFull: Bool { numbers.span >= window.span }
+
+    /// Whether a write may get a new number. If not, a reply to its client or a tick asks again.
+    func admitsWrite(isFirst: Bool) -> Bool {
+        !isWindowFull && (isFirst || numbers.openCount < window.open)
+    }
 
     /// Prepares the envelope of a write for an attempt that is sent now.
     func number(_ write: ProxyRequest, lane: UInt64, on link: Link) {
@@ -211,25 +224,14 @@ package final class Proxy {
 
     // MARK: Memory
 
-    var isShortOfMemory: Bool { counts.heldBytes > ProxyLimits.heldBytesMax }
+    package var heldBytes: Int { memory.bytes }
+    package var isIdle: Bool { clients.allSatisfy(\.isIdle) }
 
-    /// Returns whether a client that holds these bytes may read more. If all had to wait, their
-    /// incomplete requests would keep the memory forever. So they take turns, and a client that
-    /// stalls in its turn is closed.
-    func mayRead(_ client: ProxyClient, holding bytes: Int) -> Bool {
-        guard isShortOfMemory, bytes > ProxyLimits.smallBytes else {
-            if largeReader?.client === client { largeReader = nil }
-            return true
-        }
-        guard let (other, since) = largeReader, !other.isClosed else {
-            largeReader = (client, ticks)
-            return true
-        }
-        if ticks - since > ProxyLimits.requestTicks {
-            host.report("closed a client that holds much memory, because all hold too much")
-            other.close()
-        }
-        return other === client
+    func count(growth: Int) {
+        let wasFull = memory.isFull
+        memory.clientBytes += growth
+        // Otherwise each idle client could still bring a full read.
+        if memory.isFull, !wasFull { for client in clients { client.memoryIsFull() } }
     }
 }
 
@@ -242,7 +244,6 @@ package struct ProxyCounts: Sendable {
     }
 
     package var clients = 0
-    package var heldBytes = 0
     package var acceptedClients = 0
     package var refusedClients = 0
     package var openedLinks = 0

@@ -1,8 +1,5 @@
 // Passes one client's requests to a node, and to another node if that one fails.
 //
-//     waiting -> in flight -> answered
-//        ^-----------┘  the link breaks, the node is left, or it replies UNAVAILABLE
-//
 // It must never send a write again that the cluster cannot recognize, send a write that the client
 // has given up, or say "nothing was done" of a write that may take effect.
 
@@ -18,25 +15,19 @@ package final class ProxyClient: SocketDelegate {
     /// `nil` once the client is closed.
     private var socket: (any ProxySocket)?
     private var link: Link?
-    private var parser = RequestParser(limits: ProxyLimits.requests)
+    private var table = RequestTable()
     private var setup = ClientSetup()
     private var presence = Presence()
-    /// Whether replies no longer match requests. Both then pass unchanged, until the link ends.
-    private(set) var isSubscriber = false
 
-    /// The requests without a reply. The first `sentCount` are in flight.
-    private var requests = CircularBuffer<ProxyRequest>(initialCapacity: 1)
-    private var sentCount = 0
-    private var requestBytes = 0
-    private var answeredCount: UInt64 = 0
-    /// The count after the last write that was late. It may wait again, and its client time out.
+    /// The count of replies after the last write that was late. It may wait again, and its client
+    /// time out.
     private var lateUntil: UInt64 = 0
-    /// The tick at which the client last got bytes from a node, or did not read them.
+    /// The tick at which the client last got a reply from a node, or did not read.
     private var progressTick = 0
-    /// For how long it has not read them.
+    /// For how long it has not read.
     private var blockedTicks = 0
-    /// The latest node that has failed since then. The next attempt waits for another tick.
-    private var failure: (node: UInt64, reason: String, tick: Int)?
+    /// The latest node that has failed since then, and the pause before the next attempt.
+    private var failure: (node: UInt64, reason: String, pause: Range<Int>)?
 
     private var hasUnflushedReplies = false
     /// The bytes of replies since the socket was last writable.
@@ -49,7 +40,9 @@ package final class ProxyClient: SocketDelegate {
     }
 
     var isClosed: Bool { socket == nil }
-    var hasRequestsInFlight: Bool { sentCount > 0 }
+    var hasRequestsInFlight: Bool { table.sentCount > 0 }
+    var isIdle: Bool { table.isEmpty && table.unparsedBytes == 0 }
+    private var isSubscriber: Bool { !setup.subscriptions.isEmpty }
 
     // MARK: Events
 
@@ -57,7 +50,7 @@ package final class ProxyClient: SocketDelegate {
         proxy.checkForPause()
         presence.received(byteCount: bytes.readableBytes)
         if proxy.isResuming { presence.doubt() }
-        parser.feed(&bytes)
+        table.feed(&bytes, at: proxy.ticks)
         advance()
     }
 
@@ -70,48 +63,57 @@ package final class ProxyClient: SocketDelegate {
 
     package func inputEnded() {
         presence.hasInputEnded = true
-        if answeredCount < lateUntil { presence.doubt() }
+        if table.answeredCount < lateUntil { presence.doubt() }
         advance()
     }
 
-    func paused() { if !requests.isEmpty || parser.bufferedBytes > 0 { presence.paused() } }
+    func paused() { if !isIdle { presence.paused() } }
+
+    /// Stops reading until the next tick.
+    func memoryIsFull() { socket?.isReading = false }
 
     /// Returns whether a request has waited so long that the nodes should be asked.
     func tick() -> Bool {
         guard let socket else { return false }
         let input: Presence.Input =
-            !requests.isEmpty
-            ? .waiting(answered: answeredCount) : parser.bufferedBytes > 0 ? .partial : .none
+            !table.isEmpty ? .waiting(answered: table.answeredCount) : isIdle ? .none : .partial
         let wasStalled = presence.isStalled
         presence.tick(input, isReading: socket.isReading, patience: ProxyLimits.patienceTicks)
         if presence.isStalled, !wasStalled { proxy.counts.pauses += 1 }
-        blockedTicks = socket.isWritable ? 0 : blockedTicks + 1
-        if blockedTicks > 0 { progressTick = proxy.ticks }
-        // An open number keeps all later ones, and their receipts, in memory.
-        if blockedTicks == ProxyLimits.requestTicks {
-            for request in requests { proxy.closeNumber(of: request) }
-        }
+        checkReader(socket)
         checkNode()
-        if requests.isEmpty { shareLink() }
+        if table.isEmpty { shareLink() }
         link?.tick()
-        guard !requests.isEmpty || countedBytes > 0 else { return false }
-        let waited = requests.first.map(ticksWaited) ?? 0
-        if waited > requests.first?.ticksMax ?? .max {
-            leaveNode(.timeout, "has not answered in time")
-        }
-        // For the node's `ForwarderWatch` and `ProxyWatch`.
-        if sentCount > 0, let first = requests.first, first.envelope != nil,
-            proxy.ticks > first.tick + 1, !proxy.isResuming
-        {
-            link?.socket?.write(ByteBuffer(staticString: "\r\n"))
-            link?.socket?.flush()
-        }
+        guard !isIdle || countedBytes > 0 || !socket.isReading else { return false }
+        let waited = table.first.map { proxy.ticks - max($0.tick, progressTick) } ?? 0
+        if hasRequestsInFlight, let first = table.first { checkAttempt(of: first) }
         advance()
         return waited >= ProxyLimits.quickPulseTicks
     }
 
-    private func ticksWaited(_ request: ProxyRequest) -> Int {
-        proxy.ticks - max(request.tick, progressTick)
+    private func checkReader(_ socket: any ProxySocket) {
+        blockedTicks = socket.isWritable ? 0 : blockedTicks + 1
+        guard blockedTicks > 0 else { return }
+        progressTick = proxy.ticks
+        // An open number keeps the receipts of all later ones, and in the end stops all writes.
+        if blockedTicks == ProxyLimits.stallTicks || proxy.isWindowFull {
+            for request in table.requests { proxy.closeNumber(of: request) }
+        }
+        guard blockedTicks > ProxyLimits.stallTicks, !socket.isReading else { return }
+        proxy.host.report("closed a client that sends more than fits, and reads no replies")
+        close(discarding: true)
+    }
+
+    private func checkAttempt(of first: ProxyRequest) {
+        if first.isOverdue(at: proxy.ticks, progress: progressTick) && blockedTicks == 0
+            || proxy.ticks - max(first.sentAt?.last ?? 0, progressTick) > ProxyLimits.stallTicks
+        {
+            leaveNode(.timeout, "has not answered in time")
+        } else if first.envelope != nil, proxy.ticks > first.tick + 1, !proxy.isResuming {
+            // For the node's `ForwarderWatch` and `ProxyWatch`.
+            link?.socket?.write(ByteBuffer(staticString: "\r\n"))
+            link?.socket?.flush()
+        }
     }
 
     /// Does all that can be done now.
@@ -123,73 +125,76 @@ package final class ProxyClient: SocketDelegate {
         defer { proxy.pool.serveWaiting() }
         guard let socket else { return }
         if presence.hasGivenUp { refuseAll() }
-        if presence.hasInputEnded, requests.isEmpty { return close() }
+        if presence.hasInputEnded, table.isEmpty { return close() }
         if hasUnflushedReplies { socket.flush() }
         hasUnflushedReplies = false
         if socket.isWritable { unreadBytes = 0 }
-        if requests.isEmpty { shareLink() }
+        if table.isEmpty { shareLink() }
         link?.socket?.isReading = socket.isWritable
         countMemory()
+        let verdict = proxy.memory.verdict(
+            on: id,
+            holding: countedBytes,
+            hasRequests: !table.isEmpty,
+            at: proxy.ticks
+        )
+        socket.isReading = wantsInput && verdict == .read
+        guard verdict == .close else { return }
+        proxy.host.report("closed a client that stalls within a request, because memory is short")
+        close()
+    }
+
+    private var wantsInput: Bool {
+        // Some clients read only after they have sent their whole pipeline.
+        if blockedTicks > 1 { return table.unparsedBytes < ProxyLimits.pipelineBytesMax }
         // The end of the input can be behind unread requests.
-        let isListening = presence.isListening || presence.isStalled
-        socket.isReading =
-            (hasCapacity || isListening && parser.bufferedBytes < ProxyLimits.listenedBytesMax)
-            && proxy.mayRead(self, holding: countedBytes)
+        return table.hasCapacity
+            || (presence.isListening || presence.isStalled)
+                && table.unparsedBytes < ProxyLimits.listenedBytesMax
     }
 
     // MARK: Requests
 
-    private var hasCapacity: Bool {
-        requests.count < ProxyLimits.requestsMax && requestBytes < ProxyLimits.requestBytesMax
-    }
-
     private func parseNext() -> Bool {
-        guard parser.bufferedBytes > 0, hasCapacity, let parsed = parser.next() else {
-            return false
-        }
-        let request: ProxyRequest
+        guard let (parsed, tick) = table.parse() else { return false }
         switch parsed {
         case .request(let frame):
-            request = ProxyRequest(frame, proxy.reader, setup.seenMarks, tick: proxy.ticks)
-        case .tooLarge(let text): request = .init(refusing: text, closes: false, tick: proxy.ticks)
-        case .protocolError(let text):
-            request = .init(refusing: text, closes: true, tick: proxy.ticks)
+            let whole = proxy.scripts.withText(frame) ?? frame
+            table.append(ProxyRequest(whole, proxy.reader, setup.seenMarks, tick: tick))
+        case .tooLarge(let text): table.append(.init(refusing: text, closes: false, tick: tick))
+        case .protocolError(let text): table.append(.init(refusing: text, closes: true, tick: tick))
         case .webRequest:
             close()
             return false
         }
         proxy.counts.requests += 1
-        requests.append(request)
-        requestBytes += request.byteCount
         return true
     }
 
     /// Sends or answers the first waiting request. Returns `false` if it must wait.
     private func startNext(_ hasSent: inout Bool) -> Bool {
-        guard sentCount < requests.count, socket?.isWritable == true else { return false }
-        let request = requests[offset: sentCount]
+        guard let request = table.nextToSend, let first = table.first, socket?.isWritable == true
+        else { return false }
         // A request in flight may begin or end the transaction.
-        if sentCount == 0 || requests[offset: 0].isQueued {
+        if request === first || first.isQueued {
             request.place(inTransaction: setup.transaction.isOpen)
         }
-        let isSpent =
-            request.isInDoubt && !request.isRepeatable
-            || request.sendings == ProxyLimits.sendingsMax
-            || ticksWaited(request) > request.ticksMax
-        if sentCount > 0 {
-            guard !isSpent, request.mayFollow(requests[offset: 0]),
-                proxy.isNumbering || request.isRepeatable
+        let isOverdue = request.isOverdue(at: proxy.ticks, progress: progressTick)
+        if request !== first {
+            guard !isOverdue, request.mayFollow(first), proxy.isNumbering || request.isRepeatable
             else { return false }
-        } else if isSpent {
+        } else if isOverdue {
             giveUp(request)
             return true
         } else if answerLocally(request) {
             return true
         }
-        guard request.frame != nil, let link = readyLink(), link.socket?.isWritable == true
+        guard request.frame != nil,
+            request.isRepeatable || proxy.admitsWrite(isFirst: request === first),
+            let link = readyLink(), link.socket?.isWritable == true
         else { return false }
         if request.isWrite {
-            if presence.isLate { lateUntil = answeredCount + UInt64(requests.count) }
+            if presence.isLate { lateUntil = table.answeredCount + UInt64(table.requests.count) }
             guard presence.verdictOnWrite(isTickNear: proxy.host.isTickNear) == .run else {
                 return false
             }
@@ -200,33 +205,24 @@ package final class ProxyClient: SocketDelegate {
     }
 
     private func send(_ request: ProxyRequest, on link: Link) {
-        switch request.kind {
-        case .subscribe:
-            isSubscriber = true
-            link.dedicate()
-        case .setup: link.isChanged = true
-        case _ where request.isWrite && !isSubscriber: proxy.number(request, lane: id, on: link)
-        default: break
-        }
+        if case .setup = request.kind { link.isChanged = true }
+        if request.isWrite { proxy.number(request, lane: id, on: link) }
         request.awaitsMark =
-            request.readsMark && !request.isQueued && !isSubscriber
-            && proxy.ranking.level.hasSeenMarks
+            request.readsMark && !request.isQueued && proxy.ranking.level.hasSeenMarks
         if let bytes = request.bytes { link.socket?.write(bytes) }
-        if request.sendings > 0 { proxy.counts.repeats += 1 }
-        request.sendings += 1
-        sentCount += 1
-        if isSubscriber { removeFirst() }
+        if request.sentAt != nil { proxy.counts.repeats += 1 }
+        request.sentAt = (request.sentAt?.first ?? proxy.ticks, proxy.ticks)
+        table.noteSent()
     }
 
     /// Answers the first request if no node must see it.
     private func answerLocally(_ request: ProxyRequest) -> Bool {
         let transaction = setup.transaction
         switch request.kind {
-        case .refused where isSubscriber: close()
         case .refused(let error, let closes):
             answer(RESPValue(error))
             if closes { close() }
-        case .quit where !isSubscriber:
+        case .quit:
             answer(.ok)
             close()
         case .exec
@@ -241,8 +237,8 @@ package final class ProxyClient: SocketDelegate {
 
     /// Answers a client that has closed after its requests had waited. It may still read.
     private func refuseAll() {
-        if sentCount > 0 { leaveNode(nil, "") }
-        while !requests.isEmpty || parseNext(), let request = requests.first {
+        if hasRequestsInFlight { leaveNode(nil, "") }
+        while !table.isEmpty || parseNext(), let request = table.first {
             refuse(request, "the connection is closing, and the request has waited")
         }
     }
@@ -266,44 +262,61 @@ package final class ProxyClient: SocketDelegate {
         // The requests behind it would run in another database, or outside their transaction.
         case .setup: close()
         case .exec: releaseLink()
-        default: if isSubscriber { close() }
+        default: break
         }
     }
 
     // MARK: Replies
 
-    /// Takes the reply to the first request.
-    func take(_ reply: ByteBuffer, _ refusal: NodeError?) {
-        guard let request = requests.first else { return }
-        let error = refusal?.error
-        let isUnknown = error?.failure == .unknown
-        if let error, refusal?.suitsOtherNode == true, request.isRepeatable || !isUnknown {
-            if error.failure == .unnumbered { proxy.stopNumbering(request) }
-            let isInDoubt = request.isInDoubt || request.isWrite && isUnknown
-            leaveNode(.unavailable, "replies: \(error.text)")
-            request.isInDoubt = isInDoubt
+    /// Takes a reply to the first request.
+    func take(_ reply: ByteBuffer, _ received: ErrorReply?) {
+        guard let request = table.first, let frame = request.frame else { return }
+        guard let received else {
+            pass(reply)
+            proxy.scripts.record(frame, proxy.reader.secrets)
+            if case .subscribe = request.kind, !setup.subscriptions.confirm(reply, to: frame) {
+                return
+            }
+            removeFirst()
+            switch request.kind {
+            // The proxy's own login must be restored.
+            case .setup(.reset): releaseLink()
+            case .subscribe where isSubscriber: link?.dedicate()
+            case .subscribe: releaseLink(keeping: setup.requests)
+            default: break
+            }
             return
         }
-        if isUnknown { proxy.counts.unknownOutcomes += 1 }
-        if let error, request.envelope?.wantsCode == true {
-            pass(ByteBuffer(string: "-\(error.text)\r\n"))
-        } else {
-            pass(reply)
+        guard let error = request.finalError(after: received) else {
+            return repeatElsewhere(request, after: received.withoutCode.error)
         }
-        removeFirst(isRefused: error != nil)
-        switch request.kind {
-        // The proxy's own login must be restored.
-        case .setup(.reset): releaseLink()
-        case .setup where error != nil: link?.isUncertain = true
-        default: break
-        }
+        if error.effect == .unknown { proxy.counts.unknownOutcomes += 1 }
+        pass(error == received ? reply : ByteBuffer(string: "-\(error.text)\r\n"))
+        removeFirst(isRefused: true)
+        if case .setup = request.kind { link?.isUncertain = true }
     }
 
-    /// Passes on bytes from the node.
+    private func repeatElsewhere(_ request: ProxyRequest, after error: ErrorReply) {
+        let isInDoubt = request.isInDoubt || request.isWrite && error.leavesDoubt
+        if error.failure == .unnumbered { proxy.stopNumbering(request) }
+        // Its number would keep the window from moving. A later one must stay above it.
+        if !isInDoubt, table.requests.dropFirst().allSatisfy({ $0.envelope == nil }) {
+            proxy.closeNumber(of: request)
+            request.sentAt = (proxy.ticks, proxy.ticks)
+        }
+        leaveNode(.unavailable, "replies: \(error.text)")
+        request.isInDoubt = isInDoubt
+    }
+
+    func isMessage(_ bytes: ByteBuffer) -> Bool {
+        setup.subscriptions.isMessage(bytes, in: setup.version)
+    }
+
+    /// Passes on a reply from the node, or a part of it.
     func pass(_ bytes: ByteBuffer) {
         (progressTick, failure) = (proxy.ticks, nil)
         var bytes = bytes
-        if let request = requests.first, request.awaitsMark, let frame = request.frame {
+        if let request = table.first, request.awaitsMark, let frame = request.frame {
             request.awaitsMark = false
             if let mark = bytes.readMark() { setup.seenMarks.record(mark, readBy: frame) }
         }
@@ -317,25 +330,23 @@ package final class ProxyClient: SocketDelegate {
         removeFirst(isRefused: reply.asError != nil)
     }
 
-    private func write(_ bytes: ByteBuffer) {
+    func write(_ bytes: ByteBuffer) {
         socket?.write(bytes)
         unreadBytes += bytes.readableBytes
         hasUnflushedReplies = true
     }
 
     private func removeFirst(isRefused: Bool = false) {
-        let request = requests.removeFirst()
-        sentCount = max(0, sentCount - 1)
-        requestBytes -= request.byteCount
-        answeredCount += 1
-        if !isSubscriber { setup.record(request, isRefused: isRefused) }
+        let request = table.removeFirst()
+        setup.record(request, isRefused: isRefused)
         proxy.closeNumber(of: request)
+        if table.isEmpty { proxy.memory.endTurn(of: id, at: proxy.ticks) }
     }
 
     // MARK: The link
 
     private func readyLink() -> Link? {
-        if link == nil, failure?.tick != proxy.ticks {
+        if link == nil, failure?.pause.contains(proxy.ticks) != true {
             link = proxy.link(for: self, with: setup.requests, avoiding: failure?.node)
         }
         return link?.isReady == true ? link : nil
@@ -348,7 +359,7 @@ package final class ProxyClient: SocketDelegate {
         case .gone: leaveNode(.silent, "is silent")
         case .poor:
             guard !isSubscriber, !link.isStreaming, !setup.transaction.isWatching,
-                requests.prefix(sentCount).allSatisfy(\.isRepeatable)
+                table.requests.prefix(table.sentCount).allSatisfy(\.isRepeatable)
             else { return }
             leaveNode(.unready, "is not ready")
         }
@@ -361,16 +372,13 @@ package final class ProxyClient: SocketDelegate {
         link.drop()
         // It would miss messages, or a part of its reply.
         guard !isSubscriber, !link.isStreaming else { return close() }
-        for request in requests.prefix(sentCount) {
-            if request.isWrite { request.isInDoubt = true }
-            // After a reply, the earlier failures were not this request's fault.
-            if failure == nil { request.sendings = 1 }
-        }
-        sentCount = 0
+        if hasRequestsInFlight, proxy.unreadyReason == nil { table.first?.setbacks += 1 }
+        table.linkEnded()
         setup.linkEnded()
         // After a judgment the next node is known to be better.
         let isJudged = cause == .silent || cause == .unready
-        failure = (link.node, reason, isJudged ? -1 : proxy.ticks)
+        let ticks = min(max(1, 2 * (failure?.pause.count ?? 0)), ProxyLimits.backoffTicksMax)
+        failure = (link.node, reason, proxy.ticks..<proxy.ticks + (isJudged ? 0 : ticks))
     }
 
     private func shareLink() {
@@ -381,29 +389,28 @@ package final class ProxyClient: SocketDelegate {
 
     private func releaseLink(keeping setup: [ByteBuffer]? = nil) {
         guard let link = link.take() else { return }
-        guard sentCount == 0, !isSubscriber, link.isReady, link.bufferedBytes == 0 else {
+        guard !hasRequestsInFlight, !isSubscriber, link.isReady, link.bufferedBytes == 0 else {
             return link.drop()
         }
         link.release(keeping: setup)
     }
 
     /// Resets the link if requests are in flight, so that the node drops those that wait.
-    func close() {
+    func close(discarding: Bool = false) {
         guard let socket = socket.take() else { return }
         releaseLink()
-        for request in requests { proxy.closeNumber(of: request) }
-        (requests, sentCount, requestBytes, unreadBytes) = (CircularBuffer(), 0, 0, 0)
-        (parser, setup) = (RequestParser(), ClientSetup())
+        for request in table.requests { proxy.closeNumber(of: request) }
+        (table, setup, unreadBytes) = (RequestTable(), ClientSetup(), 0)
         countMemory()
+        proxy.memory.endTurn(of: id, at: proxy.ticks)
         proxy.counts.clients -= 1
-        socket.close()
+        if discarding { socket.reset() } else { socket.close() }
     }
 
     private func countMemory() {
-        let bytes =
-            parser.bufferedBytes + requestBytes + setup.transaction.byteCount + unreadBytes
-            + (link?.bufferedBytes ?? 0)
-        proxy.counts.heldBytes += bytes - countedBytes
+        let replyBytes = unreadBytes + (link?.bufferedBytes ?? 0)
+        let bytes = table.memoryBytes + setup.transaction.byteCount + 2 * replyBytes
+        proxy.count(growth: bytes - countedBytes)
         countedBytes = bytes
     }
 }

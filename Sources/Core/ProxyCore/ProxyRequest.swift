@@ -33,7 +33,10 @@ final class ProxyRequest {
     let tick: Int
     /// Stays the same in all attempts of a numbered write.
     var envelope: Envelope?
-    var sendings = 0
+    /// The ticks of its first and its latest attempt.
+    var sentAt: (first: Int, last: Int)?
+    /// The attempts that have failed although the cluster was ready.
+    var setbacks = 0
     /// Whether it is a write that may have taken effect.
     var isInDoubt = false
     /// Whether it reads a key that may have a mark, and whether its reply may begin with that.
@@ -106,9 +109,42 @@ final class ProxyRequest {
     /// Whether an attempt that has got no reply can be sent again.
     var isRepeatable: Bool { !isWrite || envelope != nil }
 
-    /// How long it may wait without progress.
-    var ticksMax: Int {
-        if case .setup(.hello) = kind { ProxyLimits.helloTicks } else { ProxyLimits.requestTicks }
+    /// Whether it must be given up. `progress` is the tick of its client's latest reply.
+    func isOverdue(at now: Int, progress: Int) -> Bool {
+        guard setbacks < ProxyLimits.setbacksMax else { return true }
+        let isHello = if case .setup(.hello) = kind { true } else { false }
+        if now - max(tick, progress) > (isHello ? ProxyLimits.helloTicks : ProxyLimits.requestTicks)
+        {
+            return true
+        }
+        // Without codes, a node's final refusal of a repeat looks like any other.
+        let limit = envelope?.wantsCode == true ? ProxyLimits.repeatTicks : ProxyLimits.stallTicks
+        return isInDoubt && (envelope == nil || now - (sentAt?.first ?? now) > limit)
+    }
+
+    /// Returns the error for the client; `nil` if another attempt follows.
+    ///
+    ///     the node's error                   a write in doubt    any other request
+    ///     is final, as from the log          gets it             gets it
+    ///     is UNAVAILABLE, or too many clients  is repeated       is repeated, if that is safe
+    ///     is OVERLOADED                      is repeated         gets it
+    ///     is any other                       gets "unknown"      gets it
+    ///
+    /// A change of the setup is repeated after OVERLOADED too: the requests behind it would run in
+    /// another database, or outside their transaction.
+    func finalError(after received: ErrorReply) -> ErrorReply? {
+        let (error, seemsDecided) = received.withoutCode
+        // An error without the wanted code is from the connection, which knows of no repeat.
+        if seemsDecided, envelope?.wantsCode != true || error != received, !error.isTooManyClients {
+            return error
+        }
+        if error.code == "UNAVAILABLE" || error.isTooManyClients {
+            return isRepeatable || !error.leavesDoubt ? nil : error
+        }
+        if case .setup = kind, error.code == "OVERLOADED" { return nil }
+        guard isInDoubt else { return error }
+        return error.code == "OVERLOADED"
+            ? nil : .unknown("a node has refused the repeat", detail: error.cause)
     }
 
     var isQueued: Bool { if case .queued = kind { true } else { false } }
@@ -133,4 +169,9 @@ final class ProxyRequest {
         default: false
         }
     }
+}
+
+extension ErrorReply {
+    /// A node marks a refusal after its own lost attempt only in words.
+    var leavesDoubt: Bool { failure == .unknown || effect == .unknown }
 }

@@ -59,7 +59,9 @@ final class PulseLink: SocketDelegate {
     private func take(_ reply: RESPValue) {
         guard !isLoggingIn else {
             isLoggingIn = false
-            if let error = reply.asError { refusedLogin(error) }
+            if let error = reply.asError {
+                closed(because: "refuses the proxy's login: \(error.text)")
+            }
             return
         }
         askedAt = nil
@@ -67,10 +69,6 @@ final class PulseLink: SocketDelegate {
             return closed(because: "replies: \(reply.asError?.text ?? "no pulse")")
         }
         if let problem = proxy.ranking.answered(node, with: pulse) { closed(because: problem) }
-    }
-
-    func refusedLogin(_ error: ErrorReply) {
-        closed(because: "refuses the proxy's login: \(error.text)")
     }
 
     func closed(because reason: String) {

@@ -6,7 +6,8 @@
 // application have a table of their own.
 //
 // The numbers are replicated. The outcomes are only a cache: they are in no snapshot or digest, and
-// a replica that lacks one reports the outcome as unknown. Only a few large ones are kept.
+// a replica that lacks one reports the outcome as unknown. Only a few large ones are kept, but
+// the reply to GETEX needs no copy while its key is unchanged.
 //
 // Safety does not depend on time: a sender is dropped only to make room for a thousand others.
 
@@ -22,6 +23,8 @@ struct Receipts: Sendable {
         var outcome: Outcome?
         /// The size of `outcome`, if that is large.
         var bytes = 0
+        /// That of the key whose value is the reply; otherwise zero.
+        var version: UInt64 = 0
     }
 
     struct Sender: Sendable {
@@ -67,11 +70,23 @@ struct Receipts: Sendable {
     }
 
     /// Returns the outcome of a write that must not run; `nil` if it is new.
-    fileprivate mutating func check(_ id: ForwardID, from sender: Int, at time: MachineTime)
+    fileprivate mutating func check(
+        _ id: ForwardID,
+        from sender: Int,
+        at time: MachineTime,
+        _ level: ClusterLevel
+    )
         -> Outcome?
     {
         senders[sender].usedAt = time
         forget(below: id.oldest, of: sender)
+        if application != nil, level.has(.keptReceipts) {
+            // A sender's oldest write frees the receipts behind it.
+            let isFull =
+                senders[sender].receipts.count == limits.perSender
+                || total.count >= limits.total && id.number > id.oldest
+            return senders[sender].outcome(of: id) ?? (isFull ? .refused(.tooManySenders) : nil)
+        }
         if senders[sender].receipts.count == limits.perSender { forgetHalf(of: sender) }
         if total.count >= limits.total,
             let fullest = senders.indices.max(by: {
@@ -83,7 +98,12 @@ struct Receipts: Sendable {
         return senders[sender].outcome(of: id)
     }
 
-    fileprivate mutating func record(_ outcome: Outcome, of id: ForwardID, from sender: Int) {
+    fileprivate mutating func record(
+        _ outcome: Outcome,
+        of id: ForwardID,
+        from sender: Int,
+        version: () -> UInt64
+    ) {
         var receipt = Receipt(number: id.number, lane: id.lane)
         let size =
             switch outcome {
@@ -99,6 +119,8 @@ struct Receipts: Sendable {
         } else if size <= Limits.receiptBytes, total.bytes + size <= limits.outcomeBytes {
             receipt.outcome = outcome.detached
             receipt.bytes = size
+        } else {
+            receipt.version = version()
         }
         total = (total.count + 1, total.bytes + receipt.bytes)
         let before = senders[sender].receipts.lastIndex { $0.number < receipt.number }
@@ -229,11 +251,21 @@ extension StateMachine {
         guard let sender = receipts[table].position(of: id.sender, at: time) else {
             return .refused(.tooManySenders)
         }
-        if let outcome = receipts[table].check(id, from: sender, at: time) { return outcome }
+        if let outcome = receipts[table].check(id, from: sender, at: time, level) {
+            guard case .refused(.forgotten) = outcome,
+                let (version, reply) = keyspace.loaded(by: command),
+                receipts[table].senders[sender].receipts.contains(where: {
+                    $0.number == id.number && $0.version == version
+                })
+            else { return outcome }
+            return .reply(reply)
+        }
         let outcome = apply(command)
         // The script's next run has the same id.
         if case .refused(.keysChanged) = outcome { return outcome }
-        receipts[table].record(outcome, of: id, from: sender)
+        receipts[table].record(outcome, of: id, from: sender) {
+            keyspace.loaded(by: command)?.version ?? 0
+        }
         return outcome
     }
 
@@ -244,6 +276,21 @@ extension StateMachine {
         if let next, receipts[next].application == application { return next }
         receipts.insert(Receipts(of: application), at: next ?? receipts.count)
         return next ?? receipts.count - 1
+    }
+}
+
+extension Keyspace {
+    /// Returns the reply that a GETEX would get now, alone or after the read of its mark, with the
+    /// version of its key.
+    fileprivate func loaded(by command: Command) -> (version: UInt64, reply: RESPValue)? {
+        let calls = command.calls
+        guard let load = calls.last, load.command.flags.contains(.loadsSession),
+            calls.dropLast().allSatisfy({ $0.command.name == "key.mark" && $0.key == load.key }),
+            let record = load.key.flatMap(find), let value = value(of: record)
+        else { return nil }
+        let replies = calls.dropLast().map { read($0, now: time) } + [.bulk(value)]
+        let version = ValueLayout.version(of: records.payload(record))
+        return (version, command.transaction == nil ? replies[0] : .array(replies))
     }
 }
 

@@ -177,8 +177,6 @@ enum Limits {
     /// The time that shutdown asks for beyond the configured ones: for the last requests, events
     /// and log lines.
     static let stopMarginMilliseconds = 10_000
-    /// How long a message waits if systemd's queue is full. A lost `READY` fails the start.
-    static let notifySeconds = 2
     /// The pause between questions to the joining nodes that a new cluster waits for.
     static let joinerPollInterval = Duration.milliseconds(250)
 

@@ -23,11 +23,11 @@ package struct ProxyAccess: Sendable {
 /// Unchecked, because its state is used only on `loop`.
 package final class ProxyServer: ProxyHost, @unchecked Sendable {
     private let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
-    private let known: [NodeConfiguration]
+    private var known: [NodeConfiguration]
     private let log: @Sendable (String) -> Void
     private var encryption: Encryption
     private var proxy: Proxy?
-    private var lastTick: UInt64 = 0
+    private var nextTick: UInt64 = 0
 
     /// The default `limits.clients` of a node.
     private static let clientsMax = 10_000
@@ -35,6 +35,7 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
     private static let reservedFiles = 600
     /// Longer than a node leaves a large request unread while it waits for a leader.
     private static let ackTimeout = TimeAmount.seconds(6)
+    /// How long a proxy that stops waits for a moment without requests.
     private static let stopTimeout = Duration.seconds(5)
     private static let tick = UInt64(ProxyLimits.tickMilliseconds)
     /// NIO keeps a connection's read buffer, and most clients are idle.
@@ -71,11 +72,27 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
         }
     }
 
-    /// Closes all connections, and accepts no more. Waits for a moment without requests first.
-    package func stop() async {
-        let end = ContinuousClock.now + Self.stopTimeout
+    package func learn(_ nodes: [NodeConfiguration]) {
+        loop.execute {
+            self.known = nodes
+            self.proxy?.learn(nodes.map(\.member))
+        }
+    }
+
+    package var isReady: Bool {
+        get async { (try? await loop.submit { self.proxy?.unreadyReason == nil }.get()) == true }
+    }
+
+    /// Closes all connections, and accepts no more. While clients are connected it first serves on
+    /// for `grace`, and then until a moment without requests.
+    package func stop(after grace: Duration = .zero) async {
+        let end = ContinuousClock.now + grace
         let stopIfIdle: @Sendable () -> Bool = {
-            guard self.proxy?.counts.heldBytes ?? 0 == 0 || .now > end else { return false }
+            if let proxy = self.proxy, proxy.counts.clients > 0,
+                .now < end + (proxy.isIdle ? .zero : Self.stopTimeout)
+            {
+                return false
+            }
             self.proxy.take()?.stop()
             return true
         }
@@ -86,10 +103,10 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
     }
 
     private func tick() {
-        lastTick = milliseconds
+        // Time limits count ticks, so a late one is made up. But none may pile up during a pause.
+        nextTick = max(nextTick + Self.tick, milliseconds + Self.tick / 2)
         proxy?.tick()
-        // From now, so that no ticks pile up during a pause.
-        loop.scheduleTask(in: .milliseconds(Int64(Self.tick))) { self.tick() }
+        loop.scheduleTask(in: .milliseconds(Int64(nextTick) - Int64(milliseconds))) { self.tick() }
     }
 
     // MARK: Listeners
@@ -138,7 +155,7 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
     // MARK: The host
 
     package var milliseconds: UInt64 { MonotonicClock.now().milliseconds(since: .zero) }
-    package var isTickNear: Bool { milliseconds + 20 > lastTick + Self.tick }
+    package var isTickNear: Bool { milliseconds + 20 > nextTick }
     package func report(_ message: String) { log(message) }
 
     package func connect(to member: Pulse.Member, for delegate: any SocketDelegate)

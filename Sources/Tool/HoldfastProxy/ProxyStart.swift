@@ -1,4 +1,4 @@
-// Finds the members before a proxy starts, and with them a wrong address, certificate or password.
+// Finds the members for a proxy, and with them a wrong address, certificate or password.
 
 package import ClusterConfig
 package import ClusterStatus
@@ -9,16 +9,15 @@ import RaftCore
 import Transport
 
 package enum ProxyStart {
-    /// How long to wait for a node, which may be starting too.
-    private static let timeout = Duration.seconds(10)
-
     /// Returns the members and the cluster's id: those of `configuration`, or else those that any
     /// port of the first seed reports. `checksPorts` also demands a standalone port that answers.
+    /// It waits up to `timeout` for a node, which may be starting too.
     package static func find(
         seeds: [(host: String, port: Int)],
         configuration: ClusterConfiguration? = nil,
         _ access: ProxyAccess,
-        checksPorts: Bool = true
+        checksPorts: Bool = true,
+        within timeout: Duration = .seconds(10)
     ) async throws(ProbeError) -> (nodes: [NodeConfiguration], cluster: String?) {
         let end = ContinuousClock.now + timeout
         while true {

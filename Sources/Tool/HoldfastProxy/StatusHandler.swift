@@ -60,7 +60,7 @@ final class StatusHandler: ChannelInboundHandler {
             ("numbering", "Whether writes can be repeated.", proxy.isNumbering ? 1 : 0),
             ("clients", "Open connections of clients.", counts.clients),
             ("idle_links", "Connections to nodes that wait for a client.", proxy.idleLinkCount),
-            ("held_bytes", "Requests and replies in memory.", counts.heldBytes),
+            ("held_bytes", "Memory of requests, replies and links.", proxy.heldBytes),
         ]
         let counters = [
             ("clients_total", "Accepted connections.", counts.acceptedClients),

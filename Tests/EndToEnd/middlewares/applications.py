@@ -134,21 +134,23 @@ class Application:
         return text.replace(str(ADDRESS), str(address))
 
 
-DJANGO = {"strict_sessions": "django.contrib.sessions.backends.cache"}
-PHP = {"header_register_callback.*": ""}
-PHPREDIS = PHP | {"set_error_handler.*": ""}
+DJANGO = {r"\?socket_timeout=65": ""}
+SENTINEL = {"strict_sessions": "django.contrib.sessions.backends.cache"}
+PHPREDIS = {"set_error_handler.*": ""}
 GO_REDIS = {r"[?&]max_retries=\S+": ""}
 APPLICATIONS = {
     "django": Application(django("django_app"), ["Django"], user=DjangoUser, stock=DJANGO),
     "django-redis": Application(django("django_app"), ["django-redis"], user=DjangoUser, stock=DJANGO),
-    "django-sentinel": Application(django("django_app"), ["Sentinel"], page="reference/sentinel", user=DjangoUser, stock=DJANGO),
+    "django-sentinel": Application(
+        django("django_app"), ["Sentinel"], page="reference/sentinel", user=DjangoUser, stock=SENTINEL
+    ),
     "flask": Application(python("flask_app"), ["Flask-Session"]),
     "flask-login": Application(python("flask_login_app"), ["Flask-Login", "Flask-Session"]),
     "pyramid": Application(python("pyramid_app"), ["Pyramid"]),
     "cherrypy": Application(python("cherrypy_app"), ["CherryPy"], has_lock=True, is_recognized=False),
-    "phpredis": Application(php("phpredis.php"), ["PHP", "phpredis"], stock=PHPREDIS),
-    "phpredis-locking": Application(php("phpredis.php"), ["PHP", "phpredis", "With locking"], has_lock=True, stock=PHPREDIS),
-    "symfony": Application(php("symfony.php"), ["PHP", "Symfony"], stock=PHP),
+    "phpredis": Application(php("phpredis.php"), ["phpredis"], stock=PHPREDIS),
+    "phpredis-locking": Application(php("phpredis.php"), ["phpredis", "With locking"], has_lock=True, stock=PHPREDIS),
+    "symfony": Application(php("symfony.php"), ["Symfony"]),
     "laravel": Application(php("laravel.php"), ["Laravel"], has_lock=True),
     "redis-rack": Application(ruby("rack.ru"), ["redis-rack"]),
     "rails": Application(ruby("rails.ru"), ["Rails"]),

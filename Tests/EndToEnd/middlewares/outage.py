@@ -5,7 +5,7 @@ import copy
 from harness import Failed, expect
 from users import User, is_valid
 
-# Twice the proxy's patience, and less than a user's. Some applications wait until the outage ends.
+# Longer than the timeouts of clients, and less than a user's patience. Behind the proxy, requests wait until the outage ends.
 OUTAGE_SECONDS = 25
 
 

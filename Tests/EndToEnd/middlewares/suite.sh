@@ -29,7 +29,7 @@
 #              django, django-redis, flask-login, express and laravel also run docs/guides/log-out-everywhere.md: the list of
 #              devices, logouts with a slow request, "remember me", acting as another user, older logins and errors.
 #              Last, a page and a logout meet a cluster without a majority, and one without any node. There, an async
-#              view of Django must fail.
+#              view of Django must fail or wait.
 #   crashes    each node is killed in turn under twelve users per application, and then frozen, cut off and slowed while half
 #              of them log out. After each fault it is restarted. No request may fail, no other user be logged out, and no
 #              acknowledged update or logout be undone. It needs root, for a network of its own.

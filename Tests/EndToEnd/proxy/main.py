@@ -156,6 +156,8 @@ def check_outage(nodes: Deployment) -> None:
             began = time.monotonic()
             reader.send(["GET", "kept"])
             writer.send(["INCR", "outage"])
+            for client in (reader, writer):
+                client.socket.settimeout(70)
             replies = reader.read(), writer.read()
             say(f"  after {time.monotonic() - began:.1f} s: {replies}")
             expect(all(is_error(reply, "UNAVAILABLE") for reply in replies), f"without a majority: {replies}")
@@ -163,9 +165,14 @@ def check_outage(nodes: Deployment) -> None:
         nodes.wait_until_ready()
         allowed = (None, b"1") if b"outcome is unknown" in replies[1].value else (None,)
         expect(reader.ask("GET", "outage").value in allowed, "the write has not done what its reply says")
-    unreachable = nodes.command(f"--listen {PORT} --node 127.0.0.1:{OTHER_PORT}")
-    done = subprocess.run(unreachable, capture_output=True, text=True, timeout=60, check=False)
-    expect(done.returncode == 69 and f"{OTHER_PORT}: not reachable" in done.stderr, f"a wrong address: {done.stderr}")
+    command = nodes.command(f"--listen {PORT} --node 127.0.0.1:{OTHER_PORT}")
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as proxy:
+        try:
+            line = proxy.stderr.readline() if proxy.stderr else ""
+            expect(f"{OTHER_PORT}: not reachable" in line, f"a wrong address: {line}")
+            socket.create_connection(("127.0.0.1", PORT)).close()
+        finally:
+            proxy.kill()
 
 
 def main() -> int:

@@ -29,7 +29,7 @@ package enum StepResult: Equatable, Sendable {
             case .unconfirmed: .failed(.unconfirmed)
             case .early: .failed(.early)
             case .tooManySenders: .failed(.unnumbered)
-            case .forgotten, .overtaken, .keysChanged: .failed(error)
+            case .keysChanged: .failed(error)
             default: .value(reply)
             }
     }

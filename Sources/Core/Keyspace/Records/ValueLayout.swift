@@ -53,7 +53,7 @@ package enum ValueLayout {
         payload[0] == RecordKind.value.rawValue ? 0 : payload[stampOffset]
     }
 
-    static func version(of payload: [UInt8]) -> UInt64 {
+    package static func version(of payload: [UInt8]) -> UInt64 {
         payload[0] == RecordKind.value.rawValue ? firstVersion : payload.word(at: stampOffset) >> 8
     }
 

@@ -54,10 +54,16 @@ extension ClientState {
     func finish(_ write: ProxyWrite?, with error: ErrorReply, isDecided: Bool = false) -> ErrorReply
     {
         let reply = write?.refusal(error) ?? error
-        if write != nil, reply.isUnavailable { hasReturnedWrite = true }
         let wantsCode = write?.envelope.wantsCode ?? (isForwarder && node.level.hasErrorCodes)
-        return wantsCode ? reply.withCode(isDecided: isDecided && reply == error) : reply
+        let isFinal = isDecided && reply == error || write != nil && error.isSameEverywhere
+        if write != nil, reply.isUnavailable, !(wantsCode && isFinal) { hasReturnedWrite = true }
+        return wantsCode ? reply.withCode(isDecided: isFinal) : reply
     }
+}
+
+extension ErrorReply {
+    /// Whether another node would refuse the request too, as for a full memory or a missing right.
+    var isSameEverywhere: Bool { failure == .refused && code != "OVERLOADED" && !isTooManyClients }
 }
 
 extension Dispatcher {

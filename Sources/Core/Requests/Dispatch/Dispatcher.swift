@@ -267,7 +267,8 @@ package final class Dispatcher {
         }
         // If an attempt was lost, only the state machine can say that nothing was done.
         let isInDoubt = step.isInDoubt && failure != .unknown
-        let reply = isInDoubt ? .unknown(ErrorReply.lostLeader, detail: error.cause) : error
+        var reply = isInDoubt ? .unknown(ErrorReply.lostLeader, detail: error.cause) : error
+        if error.isSameEverywhere { reply = reply.marked(.refused) }
         request.failure = reply
         end(step, of: request, with: RESPValue(reply))
     }

@@ -116,7 +116,7 @@ package enum Refusal: Equatable, Sendable {
     case overtaken
     /// The write's predecessor has not been applied.
     case early
-    /// The application has too many active proxies to number the writes of another.
+    /// The application has too many active proxies or receipts to number another write.
     case tooManySenders
     /// An earlier attempt of this forwarded write may have been applied; its outcome is lost.
     case forgotten

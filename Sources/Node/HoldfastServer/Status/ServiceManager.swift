@@ -88,7 +88,7 @@ package final class ServiceManager: Sendable {
         guard let address else { return }
         // A line break in the status would start another assignment.
         let lines = lines + (status.map { ["STATUS=" + TerminalText.line($0)] } ?? [])
-        let code = Self.send(Array(lines.joined(separator: "\n").utf8), to: address)
+        let code = notifySystemd(lines, at: address)
         let isNewFailure = state.withLockedValue { state in
             defer { state.hasFailed = code != 0 }
             if let status { state.status = status }
@@ -99,37 +99,5 @@ package final class ServiceManager: Sendable {
             "cannot notify the service manager",
             metadata: ["socket": "\(address)", "reason": "\(String(cString: strerror(code)))"]
         )
-    }
-
-    /// Sends one datagram. Returns 0 or the error code.
-    private static func send(_ message: [UInt8], to name: String) -> CInt {
-        var path = Array(name.utf8)
-        switch path.first {
-        case UInt8(ascii: "@"): path[0] = 0
-        case UInt8(ascii: "/"): path.append(0)
-        default: return EAFNOSUPPORT
-        }
-        var address = sockaddr_un()
-        guard path.count <= MemoryLayout.size(ofValue: address.sun_path) else {
-            return ENAMETOOLONG
-        }
-        address.sun_family = sa_family_t(AF_UNIX)
-        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }
-        // The length delimits an abstract name.
-        let length = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
-        let handle = socket(AF_UNIX, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard handle >= 0 else { return errno }
-        defer { close(handle) }
-        var timeout = timeval(tv_sec: Limits.notifySeconds, tv_usec: 0)
-        setsockopt(handle, SOL_SOCKET, SO_SNDTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
-        return withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
-                // With a timeout, a signal interrupts the call.
-                while sendto(handle, message, message.count, 0, address, length) < 0 {
-                    guard errno == EINTR else { return errno }
-                }
-                return 0
-            }
-        }
     }
 }

@@ -1,5 +1,6 @@
 // The checks of `holdfast doctor` about the keys of session middlewares, and their rules.
 
+import ClusterStatus
 import NodeBasics
 import Sealing
 

@@ -1,4 +1,5 @@
-// Implements `holdfast proxy`: its options, its start, and the reload of its files.
+// Implements `holdfast proxy`: its options, its start, and the loop that keeps its way to the
+// cluster open.
 
 import ArgumentParser
 import Bytes
@@ -21,10 +22,10 @@ struct ProxyCommand: AsyncParsableCommand {
         discussion: """
             Run it beside the application. It does the TLS, and repeats requests at another node; \
             each write takes effect once. The clients' logins pass through. It reads its \
-            certificate authority and password again when they change, and at SIGHUP.
+            files again when they change, at SIGHUP, and while it can use no node.
 
-            Exit codes: 0 stopped as requested, 64 wrong arguments, 69 no node answers or the \
-            address is in use, 78 a wrong certificate, password or cluster.
+            Exit codes: 0 stopped as requested, 64 wrong arguments, 69 the address is in use, \
+            78 a wrong certificate, password or cluster at the start.
             """
     )
 
@@ -49,6 +50,8 @@ struct ProxyCommand: AsyncParsableCommand {
     var json = false
 
     private static let reloadInterval = Duration.seconds(2)
+    /// The application may get its SIGTERM at the same time, and still send its last logouts.
+    private static let grace = Duration.seconds(5)
 
     func validate() throws {
         guard case .loopback = listen, cluster.login.name != nil, !shareLogin else { return }
@@ -65,9 +68,13 @@ struct ProxyCommand: AsyncParsableCommand {
         let files = ProxyFiles(cluster, configuration)
         let access: ProxyAccess
         do { access = try files.read() } catch { fail(.configuration(error.description)) }
-        let (nodes, id) = await findNodes(configuration, access)
         let signals = await UnixSignalsSequence(trapping: .sighup, .sigint, .sigterm)
-        let server = ProxyServer(nodes: nodes, cluster: id, access, log: reportError)
+        let server = ProxyServer(
+            nodes: configuration?.nodes ?? [],
+            cluster: configuration?.cluster.text,
+            access,
+            log: reportError
+        )
         do {
             var status: ListenAddress?
             if let http { status = try await server.serveStatus(at: http) }
@@ -75,14 +82,19 @@ struct ProxyCommand: AsyncParsableCommand {
             printOutput(
                 ["listen": .text("\(address)"), "http": .text(status?.description)],
                 if: json,
-                else: "The proxy listens on \(address), for \(nodes.count) nodes."
+                else: "The proxy listens on \(address)."
             )
         } catch {
             fail(.unavailable(error.description))
         }
-        Task { await reloadAtChanges(files, server) }
+        if let socket = getenv("NOTIFY_SOCKET") {
+            _ = notifySystemd(["READY=1"], at: String(cString: socket))
+        }
+        Task { await follow(files, server) }
         for await signal in signals {
-            guard signal == .sighup else { return await server.stop() }
+            guard signal == .sighup else {
+                return await server.stop(after: signal == .sigterm ? Self.grace : .zero)
+            }
             reload(files, server)
         }
     }
@@ -103,35 +115,44 @@ struct ProxyCommand: AsyncParsableCommand {
         return cluster.load()
     }
 
-    private func findNodes(_ configuration: ClusterConfiguration?, _ access: ProxyAccess) async -> (
-        [NodeConfiguration], String?
-    ) {
-        let notice = startWaitingNotice()
-        defer { notice.cancel() }
-        do {
-            return try await ProxyStart.find(
-                seeds: cluster.nodes.map { ($0.host, $0.port) },
-                configuration: configuration,
-                access
-            )
-        } catch {
-            switch error.cause {
-            case .login, .role: fail(.configuration("\(error) Check --user and the password"))
-            case .distrust:
-                fail(.configuration("\(error). --ca needs the output of 'holdfast certs ca'"))
-            case .otherCluster: fail(.configuration("\(error)"))
-            case nil: fail(.unavailable("no node answers: \(error)"))
-            }
-        }
-    }
-
-    /// Polls, because containers get new secrets without a signal.
-    private func reloadAtChanges(_ files: ProxyFiles, _ server: ProxyServer) async {
-        var contents = files.contents
-        while (try? await Task.sleep(for: Self.reloadInterval)) != nil {
+    /// Polls, because containers get new secrets without a signal, and names new addresses.
+    private func follow(_ files: ProxyFiles, _ server: ProxyServer) async {
+        var (contents, hasServed, reported) = (files.contents, false, "")
+        repeat {
             let new = files.contents
             if new != contents { reload(files, server) }
             contents = new
+            guard await !server.isReady else {
+                (hasServed, reported) = (true, "")
+                continue
+            }
+            do throws(ProbeError) {
+                let access = try files.read()
+                server.use(access)
+                let found = try await ProxyStart.find(
+                    seeds: cluster.nodes.map { ($0.host, $0.port) },
+                    configuration: files.currentConfiguration,
+                    access,
+                    within: .zero
+                )
+                server.learn(found.nodes)
+                hasServed = true
+            } catch {
+                if !hasServed { failIfRefused(error) }
+                if "\(error)" != reported { reportError("no node can be used: \(error)") }
+                reported = "\(error)"
+            }
+        } while (try? await Task.sleep(for: hasServed ? Self.reloadInterval : .milliseconds(250)))
+            != nil
+    }
+
+    private func failIfRefused(_ error: ProbeError) {
+        switch error.cause {
+        case .login, .role: fail(.configuration("\(error) Check --user and the password"))
+        case .distrust:
+            fail(.configuration("\(error). --ca needs the output of 'holdfast certs ca'"))
+        case .otherCluster: fail(.configuration("\(error)"))
+        case nil: break
         }
     }
 
@@ -148,6 +169,7 @@ struct ProxyCommand: AsyncParsableCommand {
 /// The files from which a proxy gets its `ProxyAccess`. It never logs in with the cluster's keys.
 private struct ProxyFiles: Sendable {
     private let configuration: ClusterConfiguration?
+    private let configurationPath: String?
     private let authority: String?
     private let passwordFile: String?
     private let login: (name: String, password: String)?
@@ -158,8 +180,14 @@ private struct ProxyFiles: Sendable {
 
     init(_ options: ClusterOptions, _ configuration: ClusterConfiguration?) {
         (self.configuration, authority) = (configuration, options.ca)
+        configurationPath = configuration == nil ? nil : options.file.path
         guardsPasswords = !options.connection.insecure
         (passwordFile, login) = (options.login.passwordFile, options.login.credentials)
+    }
+
+    /// That of the start, if the file is invalid now.
+    var currentConfiguration: ClusterConfiguration? {
+        configurationPath.flatMap { try? ClusterConfiguration(path: $0) } ?? configuration
     }
 
     var contents: [[UInt8]?] {
@@ -180,7 +208,7 @@ private struct ProxyFiles: Sendable {
             as: login,
             guardsPasswords: guardsPasswords
         )
-        if let configuration, authority == nil {
+        if let configuration = currentConfiguration, authority == nil {
             encryption = Encryption(configuration, as: login, guardsPasswords: guardsPasswords)
         }
         if let problem = encryption.problem, authority != nil { throw ProbeError("\(problem)") }

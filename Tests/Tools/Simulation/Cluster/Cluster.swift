@@ -2,13 +2,14 @@
 // server's own modules `Requests` and `NodeCore`. Disks and clocks have no faults here; `Simulator`
 // has those.
 //
-//     faults    crashes, power cuts, pauses, partitions, broken connections and transfers
+//     faults    crashes, power cuts, pauses, partitions, broken connections and transfers;
+//               with proxies also full disks, and nodes that evict their links
 //     healing   no new faults, and no new visits
 //     healed    each request must get its reply, and no error
 //
 // This file has the run and the faults. `ClusterNode` is a process, `Visitor` a client, and
 // `ListHistory` checks the replies, and `IdleUser` the timeouts. In some runs, clients come through
-// two `ClusterProxy`s.
+// two `ClusterProxy`s. If only one node has faults, these clients must get no error.
 //
 // It must never: use randomness except from its stream, or depend on the order of a dictionary.
 
@@ -44,7 +45,7 @@ final class Cluster {
     private static let end = visitsEnd + Time.second / 2
 
     private enum Fault: CaseIterable {
-        case crash, pause, stall, partition, reset, transfer, outage
+        case crash, pause, stall, partition, reset, transfer, outage, shortage
     }
 
     let groupCount: Int
@@ -54,6 +55,8 @@ final class Cluster {
     let hasSlowSnapshots: Bool
     let reads: ReadRule
     let pipelineMax: Int
+    /// The only process that has faults; `nil` if all can.
+    let victim: NodeID?
     private let seed: UInt64
     let latencyMax: UInt64
     private let faultWeights: [Int]
@@ -97,7 +100,15 @@ final class Cluster {
         reads = random.oneIn(2) ? .quorum : .lease(driftPermille: 100)
         pipelineMax = random.pick([3, 128, 128])
         latencyMax = random.pick([1, 4, 8]) * Time.millisecond
-        faultWeights = Fault.allCases.map { $0 == .outage ? 1 : random.pick([1, 4, 16]) }
+        let hasVictim = seed % 10 == 0
+        victim = hasVictim ? ids[0] : nil
+        faultWeights = Fault.allCases.map {
+            switch $0 {
+            case .outage: hasVictim ? 0 : 1
+            case .shortage where hasVictim || seed % 5 >= 2: 0
+            default: random.pick([1, 4, 16])
+            }
+        }
         applied = Array(repeating: .zero, count: groupCount)
         (self.seed, self.random, self.trace) = (seed, random, trace)
     }
@@ -219,9 +230,12 @@ final class Cluster {
     ) -> Socket {
         let node = nodes[id]
         let (near, far) = socketPair(from: source, to: node)
+        // The age of a connection shows a proxy that has frozen before its first write.
+        var acceptedAt: Instant?
+        node?.after(0) { acceptedAt = node?.now }
         far.receiver = node.map { node in
             { [hasUsers] segment in
-                let connection = NodeConnection(far, port, at: node)
+                let connection = NodeConnection(far, port, at: node, since: acceptedAt ?? node.now)
                 if hasUsers { connection.logIn(as: role, isNode: source != nil) }
                 connection.receive(segment)
             }
@@ -260,16 +274,17 @@ final class Cluster {
     }
 
     private func inject(_ fault: Fault, at node: ClusterNode) {
-        guard hasFaults, nodes[node.id] === node else { return }
+        guard hasFaults, nodes[node.id] === node, node.id == victim ?? node.id else { return }
         let duration = min(milliseconds(50...2_500), Self.faultsEnd - now)
         // Mostly a majority remains, so that a client's repeat can overtake its first attempt.
         let isImpaired = now < partition.until || ids.contains { nodes[$0]?.isPaused ?? true }
-        guard !isImpaired || fault == .reset || fault == .transfer || random.oneIn(5) else {
+        guard !isImpaired || [.reset, .transfer, .shortage].contains(fault) || random.oneIn(5)
+        else {
             return
         }
         let pauses = fault == .pause || fault == .stall
         counts[.requestFaults] += 1
-        if !proxies.isEmpty, pauses || fault == .reset, random.oneIn(2) {
+        if !proxies.isEmpty, pauses && victim == nil || fault == .reset, random.oneIn(2) {
             let proxy = random.pick(proxies)
             log("\(fault) at a proxy, \(duration / Time.millisecond) ms")
             if fault == .reset { return proxy.breakLinks(to: node) }
@@ -283,10 +298,15 @@ final class Cluster {
         case .crash: crash(node, for: duration)
         case .pause: node.pause(for: duration)
         case .stall: node.stall = (TurnPhase.allCases[random.between(1...4)], duration)
-        case .partition: partition = ([node.id, random.pick(ids)], now + duration)
+        case .partition: partition = ([node.id, victim ?? random.pick(ids)], now + duration)
         case .reset:
             for socket in sockets where socket.node === node && socket.peer?.node != nil {
                 socket.reset()
+            }
+        case .shortage:
+            let kind = random.pick(ClusterNode.Shortage.allCases)
+            for other in ids.compactMap({ nodes[$0] }) where other === node || random.oneIn(2) {
+                other.shortage = (kind, now + duration)
             }
         case .outage:
             for node in ids.compactMap({ nodes[$0] }) { crash(node, for: duration / 4) }

@@ -13,6 +13,9 @@ import Routing
 import StateMachine
 
 final class ClusterNode: SimulatedReactor {
+    /// Each makes another layer refuse requests.
+    enum Shortage: CaseIterable { case disk, connections, memory }
+
     unowned let cluster: Cluster
     private(set) var disks: [PlainDisk]
     var connections: [NodeConnection] = []
@@ -22,6 +25,7 @@ final class ClusterNode: SimulatedReactor {
     private var pausedUntil: UInt64 = 0
     /// A pause before this phase of a turn.
     var stall: (phase: TurnPhase, duration: UInt64)?
+    var shortage: (kind: Shortage, until: UInt64) = (.disk, 0)
     /// Runs once, when the next write is submitted.
     var onWrite: (() -> Void)?
 
@@ -78,6 +82,7 @@ final class ClusterNode: SimulatedReactor {
     }
 
     var isPaused: Bool { cluster.now < pausedUntil }
+    func lacks(_ kind: Shortage) -> Bool { shortage.kind == kind && cluster.now < shortage.until }
     var hasRequests: Bool { connections.contains(where: \.hasRequests) }
 
     var pulse: Pulse {
@@ -122,7 +127,7 @@ final class ClusterNode: SimulatedReactor {
         if cluster.hasSlowSnapshots {
             neighbors.update(core, at: cluster.now, on: id, isFull: cluster.hasFaults)
         }
-        core.tick(space: .ample)
+        core.tick(space: lacks(.disk) ? .low : .ample)
     }
 
     func transferGroups(to peer: NodeID) {

@@ -22,6 +22,7 @@ final class ClusterProxy: ProxyHost {
             cluster: nil,
             clientsMax: .max,
             links: cluster.random.pick([1, 2, ProxyLimits.links]),
+            window: cluster.random.pick([(1, 3), (4, 16), (1_024, 16_384)]),
             secrets: SeededSecrets(seed: cluster.random.next()),
             host: self
         )
@@ -80,6 +81,7 @@ final class ClusterProxy: ProxyHost {
     func connect(to node: Pulse.Member, for delegate: any SocketDelegate) -> any ProxySocket {
         let channel = Channel(cluster.connect(from: nil, to: NodeID(node.id), .standalone), self)
         channel.delegate = delegate
+        channel.socket.peer?.servesProxy = true
         channels.append(channel)
         let isRefused = cluster.nodes[NodeID(node.id)] == nil
         after(2 * cluster.latency()) {

@@ -20,11 +20,11 @@ final class NodeConnection: DispatchClient, TurnTaker, ReplySender {
     private var isClosing = false
     private(set) var hasInputEnded = false
 
-    init(_ socket: Socket, _ port: ClientPort, at node: ClusterNode) {
+    init(_ socket: Socket, _ port: ClientPort, at node: ClusterNode, since accepted: Instant) {
         (self.socket, self.node) = (socket, node)
         var origin = ClientOrigin()
         origin.mayUseSentinels = port == .standalone && node.cluster.hasSentinels
-        origin.openedAt = node.now
+        origin.openedAt = accepted
         dispatcher = Dispatcher(
             ClientState(Principal(.anonymous, at: port, isLocal: false), origin, node.view, node),
             bounds: .init(requestsMax: node.cluster.pipelineMax, replyBytesMax: .max)
@@ -54,6 +54,7 @@ final class NodeConnection: DispatchClient, TurnTaker, ReplySender {
     func receive(_ segment: Socket.Segment) {
         switch segment {
         case .data(var bytes):
+            if socket.servesProxy, node.cluster.random.oneIn(2), evictIfShort() { return }
             dispatcher.received(byteCount: bytes.readableBytes)
             parser.feed(&bytes)
             socket.isReading = wantsInput
@@ -63,6 +64,17 @@ final class NodeConnection: DispatchClient, TurnTaker, ReplySender {
         case .reset: close()
         }
         serveLater()
+    }
+
+    /// Closes the connection as the server does, with an error that knows of no repeat.
+    private func evictIfShort() -> Bool {
+        guard node.lacks(.connections) || node.lacks(.memory) else { return false }
+        let error: ErrorReply =
+            node.lacks(.memory) ? .notDone("OVERLOADED the clients hold too much") : .tooManyClients
+        if pipeline.isEmpty, output.isEmpty { socket.send(.data(encode(RESPValue(error)))) }
+        node.cluster.counts[.evictedClients] += 1
+        close()
+        return true
     }
 
     private var wantsInput: Bool { !isClosing && (pipeline.hasCapacity || dispatcher.isListening) }

@@ -14,6 +14,7 @@ final class Socket {
 
     /// `nil` for a client.
     let node: ClusterNode?
+    var servesProxy = false
     var sendsRequests = false
     weak var peer: Socket?
     /// `nil` once the socket is closed.

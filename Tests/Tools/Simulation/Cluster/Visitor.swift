@@ -35,6 +35,8 @@ final class Visitor {
     var isPhone: Bool { number >= 4 }
     var usesProxy: Bool { !cluster.proxies.isEmpty && port == .standalone && number != 5 }
     var isWaiting: Bool { completion != nil }
+    /// Whether the proxy must hide all faults of this run.
+    private var isSheltered: Bool { usesProxy && cluster.victim != nil && !isHalfClosed }
 
     /// Sends a pipeline. `completion` gets the replies; fewer if the connection has ended.
     func send(_ lines: [Line], _ completion: @escaping ([RESPValue]) -> Void) {
@@ -101,7 +103,10 @@ final class Visitor {
     }
 
     private func receive(_ segment: Socket.Segment) {
-        guard case .data(var bytes) = segment else { return isWaiting ? finish() : disconnect() }
+        guard case .data(var bytes) = segment else {
+            if isWaiting, isSheltered { cluster.fail("the loss of one node has closed a client") }
+            return isWaiting ? finish() : disconnect()
+        }
         parser.feed(&bytes)
         while let reply = try? parser.next() {
             guard replies.count < lines.count else {
@@ -120,9 +125,11 @@ final class Visitor {
             leader = UInt64(address.dropFirst()).map { NodeID($0) }
         } else if let error = reply.asError, error != .noScript {
             // A starting node refuses the commands of a transaction.
-            let codes = ["UNAVAILABLE", "OVERLOADED"] + (cluster.hasUsers ? ["EXECABORT"] : [])
+            let codes =
+                ["UNAVAILABLE", "OVERLOADED"] + (cluster.hasUsers ? ["EXECABORT"] : [])
+                + (cluster.proxies.isEmpty ? [] : ["OOM", "EXECABORT"])
             expect(
-                !mustSucceed && codes.contains(error.code)
+                !mustSucceed && !isSheltered && codes.contains(error.code)
                     && !error.text.contains("a later write"),
                 line.text,
                 reply
