@@ -29,7 +29,7 @@ struct LookupTests {
         return switch step.action {
         case .write(let command, let reply): reply(machine.apply(command))
         case .validate(let proof, let reply):
-            reply(machine.validate(proof, now: machine.time), machine.time)
+            reply(machine.validate(proof, now: machine.time), machine.time, machine.dateOffset)
         default: step.action.read(machine.keyspace, now: machine.time)
         }
     }

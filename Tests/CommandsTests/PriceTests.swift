@@ -65,7 +65,7 @@ private struct Group: Sendable {
         case .readGroup(let read): read(machine, [1])
         case .readSessions(let read): read(machine, machine.time)
         case .validate(let request, let reply):
-            reply(machine.validate(request, now: machine.time), machine.time)
+            reply(machine.validate(request, now: machine.time), machine.time, machine.dateOffset)
         case .readKeys(let call): machine.keyspace.read(call, now: machine.time)
         case .readTransaction, .script, .backup: .null
         }

@@ -106,7 +106,7 @@ struct ClusterVerdictTests {
         #expect(verdict.reasons.map(\.text) == ["n2: \(MemoryWarning.slowed.text)"])
     }
 
-    @Test("the verdict names a clock that differs, and a logged time that is ahead")
+    @Test("the verdict names a clock that differs, and dates that are ahead")
     func clocks() {
         let lines = [
             "clock_offset_seconds:9", "clock_offset_seconds:-10", "logged_time_ahead_seconds:99",
@@ -115,19 +115,19 @@ struct ClusterVerdictTests {
         #expect(verdict.level == .warning)
         #expect(
             verdict.reasons.map { $0.text.prefix(28) } == [
-                "n2: its clock is 10 s behind", "the cluster's time is 99 s a",
+                "n2: its clock is 10 s behind", "the cluster's dates are wron",
             ]
         )
     }
 
-    @Test("the verdict blames no node if the clocks disagree, and reports a time that is behind")
+    @Test("the verdict blames no node if the clocks disagree, and reports dates that are behind")
     func disputedClocks() {
         let lines = ["clock_dispute_seconds:60", "logged_time_behind_seconds:99", ""]
         let verdict = ClusterVerdict(status(lines.map { "1 2 " + $0 }))
         #expect(verdict.level == .warning)
         #expect(
             verdict.reasons.map { $0.text.prefix(33) } == [
-                "the cluster's time is 99 s behind", "the machines' clocks disagree by ",
+                "the cluster's dates are wrong by ", "the machines' clocks disagree by ",
             ]
         )
     }

@@ -29,8 +29,8 @@ struct ImportRulesTests {
         return KeyHistory(state: state, deadline: deadline, note: CopyNote(note.bytes[...]))
     }
 
-    private func server(_ lines: String) -> SourceServer {
-        SourceServer([.null, .text(lines.replacing(" ", with: "\r\n"))], database: 0)
+    private func server(_ lines: String, keys: Int64 = 0) -> SourceServer {
+        SourceServer([.null, .text(lines.replacing(" ", with: "\r\n")), .integer(keys)])
     }
 
     @Test(
@@ -93,23 +93,15 @@ struct ImportRulesTests {
         #expect([hello, .integer(8), .null].map(SourceServer.connectionID) == [7, 8, nil])
     }
 
-    @Test(
-        "a flush that Redis has not counted shows in its freed objects",
-        arguments: ["lazyfree_pending_objects", "lazyfreed_objects"]
-    )
-    mutating func uncountedFlush(field: String) {
-        let before = server("redis_version:8.0.1 db0:keys=600,expires=0 \(field):9")
-        var copy = key(.copy)
-        copy.note?.origin.frees = before.frees
-        copy.note = copy.note.flatMap { CopyNote($0.bytes[...]) }
-        for (freed, isFlush) in [(30, false), (609, true)] {
-            let after = server("redis_version:8.0.1 \(field):\(freed)")
-            rules.origin.frees = after.frees
-            #expect(after.continues(before) == !isFlush)
-            #expect(rules.step(forMissing: copy) == (isFlush ? .undecided(.lost) : .drop))
-            let deleted = KeyHistory(state: .dropped, note: copy.note)
-            #expect(rules.step(for: deleted, digest: 7, here: nil) == .undecided(.refilled))
+    @Test("a flush during a run shows in the number of keys, not in INFO alone")
+    func flushes() {
+        func continues(_ old: Int64, _ new: Int64, _ info: String = "") -> Bool {
+            server(info, keys: new).continues(server("", keys: old))
         }
+        #expect(!continues(600, 0) && !continues(20, 9) && continues(20, 10) && continues(19, 0))
+        let flushed = "cmdstat_flushdb:calls=1"
+        #expect(!continues(2, 0, flushed) && continues(600, 600, flushed))
+        #expect(continues(600, 600, "redis_version:8.0.1 lazyfreed_objects:9000"))
     }
 
     @Test("a source that lacks most keys counts as emptied")

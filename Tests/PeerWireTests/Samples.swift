@@ -121,10 +121,17 @@ func samples(_ version: CodecVersion) -> [Frame] {
     }
     let notices = (notices + [placedNotice()]).map { notice in
         var notice = notice
-        if version >= .v7 { notice.consent = notice.isLowOnSpace ? .held : .given }
+        if version >= .v7 {
+            notice.consent = notice.isLowOnSpace ? .held : .given
+            (notice.progress, notice.recordedProgress) = (.max, 300)
+        }
         return Frame.notice(notice)
     }
-    return [.hello(hello())] + messages + notices + [vitals()] + timedFrames()
+    var named = hello()
+    named.process = .max
+    let hellos: [Frame] =
+        version >= .v7 ? [.hello(named), .reply(named.node, process: .max)] : [.hello(hello())]
+    return hellos + messages + notices + [vitals()] + timedFrames()
 }
 
 private func vitals() -> Frame {
@@ -190,7 +197,7 @@ private func coalesced(_ frame: Frame) -> Frame {
 /// Returns the messages in a frame.
 func messages(of frame: Frame) -> [Addressed] {
     switch frame {
-    case .hello, .notice, .vitals: []
+    case .hello, .reply, .notice, .vitals: []
     case .message(let group, let message): [Addressed(group: group, message: message)]
     case .heartbeats(let heartbeats):
         heartbeats.map { Addressed(group: $0.group, message: $0.message) }
@@ -208,6 +215,11 @@ func encode(_ frames: [Frame], _ version: CodecVersion) -> ByteBuffer {
     for frame in frames {
         if case .hello(let hello) = frame {
             encoder.encode(hello, to: NodeID(300), into: &buffer)
+        }
+        if case .reply(let node, let process) = frame {
+            var own = hello(node.rawValue)
+            own.process = process
+            buffer.writeImmutableBuffer(FrameEncoder.reply(of: own))
         }
         if case .notice(let notice) = frame {
             encoder.encode(notice, into: &buffer)

@@ -10,7 +10,7 @@ import Testing
 @Suite("A group's clock")
 struct GroupClockTests {
     private static let start = 1_700_000_000_000
-    private var clock = GroupClock()
+    private var clock = GroupClock(gapMilliseconds: 2_000)
     /// True milliseconds since `start`.
     private var elapsed = 0
 
@@ -18,59 +18,115 @@ struct GroupClockTests {
     private var offset: Int { Int(clock.time(at: now)?.earliest ?? 0) - Self.start - elapsed }
 
     /// Leads for a time, with a turn each millisecond, while the hosts are `ahead`.
-    private mutating func lead(
-        term: UInt64 = 1,
-        for milliseconds: Int = 0,
-        ahead: Int = 0,
-        _ agreement: HostsTime.Agreement = .agreed
-    ) {
+    private mutating func lead(term: UInt64 = 1, for milliseconds: Int = 0, ahead: Int = 0) {
         for step in 0...milliseconds {
             elapsed += min(step, 1)
-            let time = HostTime(millisecondsSince1970: UInt64(Self.start + elapsed + ahead))
-            let hosts = HostsTime(agreement, time...time, at: now)
-            if clock.term == nil { clock.start(in: Term(term), hosts, logged: .zero, at: now) }
-            clock.lead(in: Term(term), hosts, logged: .zero, at: now)
+            let time = MachineTime(millisecondsSince1970: UInt64(Self.start + elapsed + ahead))
+            clock.lead(in: Term(term), byHosts: time, logged: .zero, at: now)
         }
     }
 
-    private mutating func receive(offset: Int, term: UInt64 = 1, isFromLeader: Bool = true) {
+    private mutating func receive(
+        offset: Int,
+        term: UInt64 = 1,
+        from sender: GroupClock.Sender = .leader
+    ) {
         let time = UInt64(Self.start + elapsed + offset)
         let new = GroupTime(term: Term(term), earliest: time, latest: time)
-        clock.receive(new, isFromLeader: isFromLeader, at: now)
+        clock.receive(new, from: sender, at: now)
     }
 
     @Test(
-        "the hosts steer it as the table says",
-        arguments: [
-            (0, 0), (-3_600_000, -1_000), (-300, -300), (1_500, 16), (3_600_000, 16_000),
-            (10_000, 8_008),
-        ]
+        "the hosts' clocks never change its speed",
+        arguments: [-3_600_000, -300, 1_500, 3_600_000]
     )
-    mutating func steering(ahead: Int, gain: Int) {
+    mutating func speed(ahead: Int) {
         lead()
         lead(for: 16_000, ahead: ahead)
-        #expect(abs(offset - gain) <= 1)
-    }
-
-    @Test("a minority of the hosts does not steer it", arguments: [-55_000, 55_000])
-    mutating func minority(ahead: Int) {
-        lead()
-        lead(for: 5_000, ahead: ahead, .tooFew)
         #expect(offset == 0)
     }
 
-    @Test("after an outage, a minority of the hosts does not step it")
+    @Test("the queued messages of a later leader that has died lose no time")
+    mutating func queuedMessages() {
+        receive(offset: 0)
+        elapsed += 5_000
+        for offset in [-4_000, -3_000] { receive(offset: offset, term: 2) }
+        lead(term: 3)
+        #expect(offset == 0)
+    }
+
+    @Test("after an outage it steps by the clocks of its voters, even if most hosts are down")
     func startByMinority() throws {
         var group = Group()
         group.write(store("a", "b"), at: group.elect())
-        let stopped = group.now
         for id in group.ids { group.crash(id) }
         group.advance(by: .seconds(7_200))
         group.agreement = .tooFew
         for id in group.ids { group.restart(id) }
         group.tickAll(count: 90)
-        let time = group[try #require(group.leader)].time
-        #expect(time >= stopped && time < stopped.advanced(by: .seconds(9)))
+        #expect(group[try #require(group.leader)].time == group.now)
+    }
+
+    @Test("corrected clocks change the offset on all nodes, and it outlasts an outage")
+    func correction() throws {
+        var group = Group()
+        _ = group.electAtLatestLevel()
+        for index in group.members.indices { group.members[index].ahead = .seconds(3_600) }
+        for _ in 0..<2 {
+            group.tickAll(count: 45)
+            #expect(group[try #require(group.leader)].time == group.now)
+            for id in group.ids {
+                let date = group[id].machine.dateOffset.date(of: group.now)
+                #expect(date == group.now.advanced(by: .seconds(3_600)))
+                group.crash(id)
+            }
+            group.advance(by: .seconds(600))
+            for id in group.ids { group.restart(id) }
+        }
+    }
+
+    @Test("no offset is logged while the previous release may return")
+    func floor() {
+        var group = Group()
+        let leader = group.elect()
+        for index in group.members.indices { group.members[index].ahead = .seconds(3_600) }
+        group.write(store("a", "b"), at: leader)
+        group.write(store("a", "c"), at: leader)
+        #expect(group[leader].dateOffset == .zero && group[leader].time == group.now)
+        #expect(group[leader].secondsAhead(of: group.hostsTime(at: leader)) == -3_600)
+    }
+
+    @Test("a leader whose uptime leaps steps down, and the group's time does not follow")
+    func leap() throws {
+        var group = Group(noticesGaps: true)
+        let leader = group.elect()
+        group.members[group.index(of: leader)].extra = .seconds(3_600)
+        group.tick(leader)
+        #expect(!group[leader].isLeader)
+        group.tickAll(count: 45)
+        #expect(
+            group[try #require(group.leader)].time.difference(from: group.now) <= Milliseconds(100)
+        )
+    }
+
+    @Test("a pause counts if all voters had it, or if a node is alone", arguments: [1, 3])
+    func pause(size: Int) throws {
+        var group = Group(size: size, noticesGaps: true)
+        let leader = group.elect()
+        group.advance(by: .seconds(3_600))
+        group.tick(leader)
+        #expect(group[leader].isLeader == (size == 1))
+        group.tickAll(count: 45)
+        #expect(group[try #require(group.leader)].time == group.now)
+    }
+
+    @Test("a voter without a gap limits a candidate that had one")
+    mutating func voterLimits() {
+        receive(offset: 0)
+        elapsed += 30_000
+        receive(offset: -30_000, from: .voter)
+        lead(term: 2)
+        #expect(offset == -29_900)
     }
 
     @Test("a new leader continues the last one's time", arguments: [-3_600_000, 0, 3_600_000])
@@ -78,7 +134,7 @@ struct GroupClockTests {
         receive(offset: ahead)
         elapsed += 1_600
         lead(term: 2)
-        #expect(offset == (ahead > 0 ? ahead - 200 : ahead))
+        #expect(offset == ahead + (ahead > 0 ? -200 : ahead < 0 ? 100 : 0))
     }
 
     @Test("old messages after a pause do not set it back")
@@ -98,16 +154,16 @@ struct GroupClockTests {
             receive(offset: -1_000)
         }
         lead(term: 2)
-        #expect(offset == -1_000)
+        #expect(offset == -900)
     }
 
     @Test("of the voters' times, that of the latest leader counts")
     mutating func voters() {
         for (offset, term) in [(0, 3), (-60_000, 4), (0, 2), (-61_000, 4)] as [(Int, UInt64)] {
-            receive(offset: offset, term: term, isFromLeader: false)
+            receive(offset: offset, term: term, from: offset == -61_000 ? .other : .voter)
         }
         lead(term: 5)
-        #expect(offset == -60_000)
+        #expect(offset == -59_900)
     }
 
     @Test("a node that is elected just after its start gets the time from its voter")
@@ -124,14 +180,15 @@ struct GroupClockTests {
             group.tick(next)
             group.settle()
         }
-        #expect(group.leader == next && group[next].time == group.now)
+        #expect(group.leader == next && group[next].time >= group.now)
+        #expect(group[next].time.duration(since: group.now).count <= HostClocks.delayMilliseconds)
     }
 
     @Test("no time in a message traps", arguments: [1, UInt64.max])
     mutating func extremes(time: UInt64) {
         for _ in 0..<2 {
             let new = GroupTime(term: Term(1), earliest: time, latest: .max)
-            clock.receive(new, isFromLeader: true, at: now)
+            clock.receive(new, from: .leader, at: now)
             elapsed += 1 << 40
         }
         lead(term: 2, for: 2)

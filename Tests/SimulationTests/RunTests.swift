@@ -16,6 +16,13 @@ struct RunTests {
     @Test("A second sick machine shields no other", .slow, arguments: 1...4 as ClosedRange<UInt64>)
     func twoSicknesses(seed: UInt64) { #expect(TwiceSickCluster(seed: seed).run() == nil) }
 
+    @Test("Copies of nodes do no harm", .slow, arguments: CopyCluster.Story.allCases)
+    func copies(story: CopyCluster.Story) {
+        for seed in 1...6 as ClosedRange<UInt64> {
+            #expect(CopyCluster(seed: seed, story: story).run() == nil)
+        }
+    }
+
     @Test(
         "A full store stays within its host under each load",
         .slow,

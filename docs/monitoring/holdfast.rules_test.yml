@@ -157,6 +157,7 @@ tests:
       - {series: 'holdfast_sync_duration_seconds_bucket{le="0.262144", instance="n1"}', values: '0+10x30'}
       - {series: 'holdfast_sync_duration_seconds_bucket{le="1.048576", instance="n1"}', values: '0+20x30'}
       - {series: 'holdfast_sync_duration_seconds_bucket{le="+Inf", instance="n1"}', values: '0+20x30'}
+      - {series: 'holdfast_clone{peer="2", host="10.0.0.9", instance="n1"}', values: '1x30'}
       - {series: 'holdfast_groups_repairing{instance="n1"}', values: '2x30'}
       - {series: 'holdfast_starting{instance="n4"}', values: '1x30'}
       - {series: 'holdfast_gateway_checks_total{status="200", instance="n1"}', values: '0+900x30'}
@@ -190,6 +191,7 @@ tests:
           - {labels: '{alertname="HoldfastAppNearlyFull"}', value: 1}
           - {labels: '{alertname="HoldfastClientsNearLimit"}', value: 1}
           - {labels: '{alertname="HoldfastSlowDisk"}', value: 1}
+          - {labels: '{alertname="HoldfastClone"}', value: 1}
           - {labels: '{alertname="HoldfastReplicaRepairs"}', value: 1}
           - {labels: '{alertname="HoldfastStartTakesLong"}', value: 1}
 

@@ -163,7 +163,7 @@ class Run:
         return "passed", f"{verdict['objects']} objects"
 
     def check(self, path):
-        spread = round(1000 * (CLOCK_SPREAD + getattr(self.story, "CLOCK_ERROR", 0)))
+        spread = round(1000 * CLOCK_SPREAD)
         command = [self.options.checker, path, "--spread", str(spread)]
         return subprocess.run(command, capture_output=True, text=True, timeout=600)
 

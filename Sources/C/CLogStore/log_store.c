@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <linux/stat.h>
 #include <stddef.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
@@ -37,6 +38,12 @@ int log_store_write_back(int file, int64_t offset, int64_t count) {
 int log_store_rename_new(const char *old_name, const char *new_name) {
     const unsigned no_replace = 1;
     return (int)syscall(SYS_renameat2, AT_FDCWD, old_name, AT_FDCWD, new_name, no_replace);
+}
+
+uint64_t log_store_birth(const char *path) {
+    struct statx status;
+    if (syscall(SYS_statx, AT_FDCWD, path, 0, STATX_BTIME, &status) != 0 || !(status.stx_mask & STATX_BTIME)) return 0;
+    return (uint64_t)status.stx_btime.tv_sec * 1000 + status.stx_btime.tv_nsec / 1000000;
 }
 
 int log_store_is_in_memory(const char *path) {

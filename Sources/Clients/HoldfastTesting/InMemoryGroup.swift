@@ -85,7 +85,8 @@ struct InMemoryGroup {
             case .logMisuse(let misuse): _ = machine.apply(.misuse([misuse]))
             }
             let validation = machine.validate(request.withoutCountingUse, now: now)
-            return validation.isUnconfirmed ? .failed(.unconfirmed) : .value(reply(validation, now))
+            return validation.isUnconfirmed
+                ? .failed(.unconfirmed) : .value(reply(validation, now, .zero))
         }
     }
 }

@@ -76,7 +76,10 @@ package indirect enum Action: Sendable {
     /// A short read of sessions, which also gets the leader's clock.
     case readSessions(@Sendable (StateMachine, MachineTime) -> RESPValue)
     /// `reply` also gets the leader's clock.
-    case validate(ValidateSession, reply: @Sendable (Validation, MachineTime) -> RESPValue)
+    case validate(
+        ValidateSession,
+        reply: @Sendable (Validation, MachineTime, DateOffset) -> RESPValue
+    )
     /// A short read that also gets the ids of the group's members, which other nodes may not know.
     case readGroup(@Sendable (StateMachine, _ members: [UInt64]) -> RESPValue)
     /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.

@@ -1,7 +1,7 @@
 // The replies to outcomes that mean the same for every command. A command's own file has the rest.
 
 package import HoldfastWire
-import Keyspace
+package import Keyspace
 package import StateMachine
 
 extension Outcome {
@@ -19,7 +19,7 @@ extension Outcome {
         case .created(let session, evicted: _), .renewed(let session), .refreshed(let session):
             session.reply(id: nil)
         case .rotated(let result): result.info.reply(id: nil)
-        case .notRefreshed(let status): status.reply
+        case .notRefreshed(let status): status.reply(by: .zero)
         case .tokenReused: .sessionStatus("reused")
         case .handedOver(let fields): .fields(fields)
         case .conflict(let version):
@@ -27,6 +27,25 @@ extension Outcome {
         case .handleTaken: .error("CONFLICT another session has this id; create a new one")
         case .limitReached: .error("LIMIT the subject has reached its session limit")
         case .refused(let refusal): refusal.reply
+        }
+    }
+
+    /// Returns the outcome whose reply has dates by this offset.
+    package func dated(by offset: DateOffset) -> Outcome {
+        func dated(_ session: SessionInfo) -> SessionInfo {
+            var session = session
+            session.dateOffset = offset
+            return session
+        }
+        switch self {
+        case .created(let session, let evicted): return .created(dated(session), evicted: evicted)
+        case .renewed(let session): return .renewed(dated(session))
+        case .refreshed(let session): return .refreshed(dated(session))
+        case .rotated(var result):
+            result.info.dateOffset = offset
+            return .rotated(result)
+        case .notRefreshed(let status): return .reply(status.reply(by: offset))
+        default: return self
         }
     }
 
@@ -89,7 +108,7 @@ extension Refusal {
             )
         case .unconfirmed: RESPValue(.unconfirmed)
         case .pairPending(let time):
-            .map([.init("status", .text("pending")), .init("issued-at", .time(time))])
+            .map([.init("status", .text("pending")), .init("issued-at", .pairNumber(time))])
         case .tokenOutdated: .sessionStatus("outdated")
         case .notBindable: RESPValue(.notBindable)
         case .tooManyToChange:
@@ -132,13 +151,13 @@ extension SessionInfo {
         pairs.append(.init("handle", .handle(handle)))
         pairs.append(.init("subject", .bulk(subject)))
         pairs.append(.init("version", .number(version)))
-        pairs.append(.init("created-at", .time(createdAt)))
-        pairs.append(.init("idle-expires-at", .time(idleExpiresAt)))
-        pairs.append(.init("expires-at", .time(expiresAt)))
+        pairs.append(.init("created-at", .date(of: createdAt, by: dateOffset)))
+        pairs.append(.init("idle-expires-at", .date(of: idleExpiresAt, by: dateOffset)))
+        pairs.append(.init("expires-at", .date(of: expiresAt, by: dateOffset)))
         if let token {
             pairs += [
                 .init("refresh-token", .bulk(token.ascii[...])),
-                .init("id-expires-at", .time(idExpiresAt)),
+                .init("id-expires-at", .date(of: idExpiresAt, by: dateOffset)),
             ]
         }
         if let device {
@@ -146,7 +165,7 @@ extension SessionInfo {
             pairs.append(.init("device-aal", .number(device.assurance)))
         }
         if let issuedAt {
-            pairs.append(.init("issued-at", .time(issuedAt)))
+            pairs.append(.init("issued-at", .pairNumber(issuedAt)))
             pairs.append(.init("expires-in", .number(idExpiresIn.count / 1_000)))
         }
         return .map(pairs)
@@ -164,8 +183,14 @@ extension RESPValue {
         .map(fields.map { RESPPair(key: .bulk($0.name), value: .bulk($0.value)) })
     }
 
-    /// A time in Unix milliseconds, or null.
-    static func time(_ time: MachineTime?) -> RESPValue {
-        time.map { .number($0.millisecondsSince1970) } ?? .null
+    /// A date in Unix milliseconds, or null.
+    static func date(of time: MachineTime?, by offset: DateOffset) -> RESPValue {
+        time.map { .number(offset.date(of: $0).millisecondsSince1970) } ?? .null
+    }
+
+    /// Phones order their pairs by `issued-at`, and send it back as `ISSUED`. A corrected clock
+    /// must not change it, so it is the group's time.
+    fileprivate static func pairNumber(_ time: MachineTime) -> RESPValue {
+        .number(time.millisecondsSince1970)
     }
 }

@@ -31,6 +31,8 @@ package struct Fitness: Sendable {
         package var diskTicks = 0
         /// Whether the node's files are in place, and it can store snapshots.
         package var isCopy = true
+        /// A time service may be changing the clock's speed, which a leader's timeouts follow.
+        package var hasWrongClock = false
 
         package init(at now: Int, peers: [(id: NodeID, silentTicks: Int)]) {
             (self.now, self.peers) = (now, peers)
@@ -172,7 +174,8 @@ package struct Fitness: Sendable {
         let isDiskStuck =
             sample.diskTicks > diskStallTicks / 2
             && disk.standsOut(waiting, among: reports.map(\.diskMilliseconds))
-        conclude(atBest: !sample.isCopy ? .lowOnSpace : isDiskStuck ? .unfit : .fit)
+        let byClock: Standing = sample.hasWrongClock ? .lastResort : .fit
+        conclude(atBest: !sample.isCopy ? .lowOnSpace : isDiskStuck ? .unfit : byClock)
         judgeService()
         return true
     }

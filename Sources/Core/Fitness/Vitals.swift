@@ -30,7 +30,7 @@ package enum Ailment: UInt8, CaseIterable, Sendable {
 /// How suitable a node is as a leader. The least is the best.
 package enum Standing: Comparable, Sendable {
     case fit
-    /// By its configuration.
+    /// By its configuration, or because its clock is wrong.
     case lastResort
     /// One peer would not reach it well.
     case badLink

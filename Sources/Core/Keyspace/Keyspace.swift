@@ -36,6 +36,8 @@ package struct Keyspace: Sendable {
     package let seed: HashSeed
     /// The latest time stamp of the applied entries. Never decreases.
     package var time = MachineTime.zero
+    /// That of the latest entry.
+    package var dateOffset = DateOffset.zero
     package var records = RecordTable()
     /// By number.
     package var databases = [Database](repeating: Database(), count: Database.count)
@@ -320,7 +322,7 @@ package struct Keyspace: Sendable {
         switch change {
         case .clear: nil
         case .keep: record.flatMap { records.deadline($0) }
-        case .to(let expiry): expiry.resolved(at: time)
+        case .to(let expiry): expiry.resolved(in: self)
         }
     }
 }

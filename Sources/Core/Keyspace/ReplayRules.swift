@@ -56,4 +56,6 @@ extension ClusterLevel {
     package static var recognizedSessions: Self { seventh }
     /// A full table of receipts refuses a proxy's new writes, and drops no receipt.
     package static var keptReceipts: Self { seventh }
+    /// Entries have a `DateOffset`.
+    package static var dateOffsets: Self { seventh }
 }

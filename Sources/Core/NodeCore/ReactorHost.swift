@@ -71,7 +71,7 @@ package protocol ReactorHost: RequestHost {
 }
 
 extension ReactorHost {
-    package var agreedTime: HostTime { core.hostsTime.corrected(timeOfDay, at: now) }
+    package var agreedTime: HostTime { core.hostsTime.corrected(at: now) }
 
     package func lookUp(_ request: ClientRequest, in group: GroupID, suitsFollower: Bool) -> Bool {
         core.lookUp(request, in: group, suitsFollower: suitsFollower)

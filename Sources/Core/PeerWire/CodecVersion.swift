@@ -12,7 +12,7 @@ package import RaftCore
 /// A version of the frames. Each belongs to the cluster level with the same number.
 package enum CodecVersion: UInt8, Hashable, Comparable, Sendable {
     case v6 = 6
-    /// Adds the plain hello, and a node's consent to a higher level.
+    /// Adds the plain hello and its reply, and a node's progress and consent to a higher level.
     case v7 = 7
 
     package static let latest = CodecVersion.v7

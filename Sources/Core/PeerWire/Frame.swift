@@ -10,7 +10,8 @@
 // The bodies follow. A field is a varint, unless its size in bytes follows a colon.
 //
 //     hello        node:8 | number of groups:2 | highest level:1 | incarnation:8 | origin:8 |
-//                  any further bytes, for later releases
+//                  process:8 | any further bytes, for later releases
+//     reply        node:8 | process:8, from version 7
 //     message      group:2 | the Raft message (MessageEncoding.swift)
 //     heartbeats   from | to | count | beats | count | answers | count | reads
 //       beat       group | term | commit | round | isForLease:1 | group time
@@ -19,7 +20,7 @@
 //     notice       from | to | isLowOnSpace:1 | time:8 | recorded incarnation:8 (0 for none) |
 //                  isMemoryFull:1 | founders:4 | count | leads | cluster port:2 |
 //                  standalone port:2 | peer port:2 | count | bytes of applications,
-//                  and from version 7: consent:1
+//                  and from version 7: consent:1 | progress | recorded progress
 //       lead       group | term | level:1 | excluded at (index, 0 for not) | count | events
 //     vitals       from | to | process:8 | standing:1 | ailment:1 (0 for none) | stalled | disk |
 //                  write | count | complaints | count | doubts | count | suspects |
@@ -37,6 +38,8 @@ package import RaftCore
 /// The content of a frame.
 package enum Frame: Hashable, Sendable {
     indirect case hello(Hello)
+    /// Names the process that has accepted a connection. Unlike a hello, it admits no later frame.
+    case reply(NodeID, process: UInt64)
     case message(GroupID, Message)
     case heartbeats(Heartbeats)
     indirect case notice(Notice)
@@ -74,6 +77,8 @@ package struct Notice: Hashable, Sendable {
     package var applicationBytes: [Int] = []
     /// `nil` in version 6.
     package var consent: RiseConsent?
+    /// The sender's progress (`CopyCheck`), and the receiver's as the sender has recorded it.
+    package var (progress, recordedProgress): (UInt64, UInt64) = (0, 0)
 
     package struct Ports: Hashable, Sendable {
         package var cluster: UInt16

@@ -49,6 +49,8 @@ package struct FrameDecoder: Sendable {
         let frame: Frame
         switch raw.kind {
         case .hello: return .hello(try readHello(&raw.body, raw.cluster))
+        case .reply:
+            frame = try .reply(NodeID(raw.body.readUInt64()), process: raw.body.readUInt64())
         case .message:
             let group = GroupID(try raw.body.readUInt16())
             var message = try raw.body.readUntimedMessage()
@@ -122,7 +124,9 @@ package struct FrameDecoder: Sendable {
         for _ in 0..<(try reader.readCount(limit: Limits.applicationsMax)) {
             notice.applicationBytes.append(try reader.readCount(limit: Limits.applicationBytesMax))
         }
-        if version >= .v7 { notice.consent = try reader.readEnum(RiseConsent.self) }
+        guard version >= .v7 else { return notice }
+        notice.consent = try reader.readEnum(RiseConsent.self)
+        (notice.progress, notice.recordedProgress) = try (reader.readVarint(), reader.readVarint())
         return notice
     }
 
@@ -134,13 +138,15 @@ package struct FrameDecoder: Sendable {
         guard let incarnation = Incarnation(rawValue: try reader.readUInt64()) else {
             throw .invalid("a hello without an incarnation")
         }
+        let (origin, process) = (try reader.readUInt64(), try reader.readUInt64())
         return Hello(
             cluster: cluster,
             node: node,
             groupCount: groupCount,
             level: level,
             incarnation: incarnation,
-            origin: DataOrigin(number: try reader.readUInt64())
+            origin: DataOrigin(number: origin),
+            process: process == 0 ? nil : process
         )
     }
 

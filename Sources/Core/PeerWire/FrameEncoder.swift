@@ -41,7 +41,17 @@ package struct FrameEncoder: Sendable {
         scratch.write(hello.level.rawValue)
         scratch.write(hello.incarnation.rawValue)
         scratch.write(hello.origin.number)
+        scratch.write(hello.process ?? 0)
         finish(into: &buffer)
+    }
+
+    /// Returns the reply of the node whose own hello is `own`.
+    package static func reply(of own: Hello) -> ByteBuffer {
+        var (encoder, buffer) = (FrameEncoder(cluster: own.cluster, version: .v7), ByteBuffer())
+        encoder.begin(.reply)
+        for word in [own.node.rawValue, own.process ?? 0] { encoder.scratch.write(word) }
+        encoder.finish(into: &buffer)
+        return buffer
     }
 
     /// Appends the frame of one group's message to `buffer`. Heartbeats are deferred until
@@ -94,7 +104,9 @@ package struct FrameEncoder: Sendable {
         scratch.write(notice.ports?.peer ?? 0)
         scratch.writeCount(notice.applicationBytes.count)
         for bytes in notice.applicationBytes { scratch.writeCount(bytes) }
-        if version >= .v7 { scratch.write((notice.consent ?? .waiting).rawValue) }
+        guard version >= .v7 else { return finish(into: &buffer) }
+        scratch.write((notice.consent ?? .waiting).rawValue)
+        for rows in [notice.progress, notice.recordedProgress] { scratch.writeVarint(rows) }
         finish(into: &buffer)
     }
 

@@ -30,6 +30,8 @@ package struct Hello: Hashable, Sendable {
     package var incarnation: Incarnation
     /// Whether the sender's data started empty, came from a backup, or is still to be received.
     package var origin: DataOrigin
+    /// A random number of the sender's process; `nil` in version 6.
+    package var process: UInt64?
 
     package init(
         cluster: ClusterID,
@@ -37,13 +39,14 @@ package struct Hello: Hashable, Sendable {
         groupCount: UInt16,
         level: ClusterLevel = .latest,
         incarnation: Incarnation,
-        origin: DataOrigin = .bootstrapped
+        origin: DataOrigin = .bootstrapped,
+        process: UInt64? = nil
     ) {
         self.cluster = cluster
         self.node = node
         self.groupCount = groupCount
         self.level = level
         self.incarnation = incarnation
-        self.origin = origin
+        (self.origin, self.process) = (origin, process)
     }
 }

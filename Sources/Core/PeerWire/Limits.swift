@@ -30,4 +30,10 @@ package enum Limits {
     /// replace a node every day for ten years. It also keeps the table's file at about 64 KiB,
     /// which matters because the whole file is rewritten for each new peer.
     package static let knownPeersMax = 4_096
+    /// Nanoseconds for which a refused process counts as running. It connects again and again.
+    static let rivalTime: UInt64 = 10_000_000_000
+    /// Nanoseconds for which the notices of a process that has ended may still arrive.
+    static let lateNoticeTime: UInt64 = 1_000_000_000
+    /// More rows than a node stores in years.
+    static let rowsSkipped: UInt64 = 1 << 40
 }

@@ -9,6 +9,7 @@ enum FrameKind: UInt8 {
     case heartbeats = 3
     case notice = 4
     case vitals = 5
+    case reply = 6
 }
 
 /// The kind of a `Message.Body`.

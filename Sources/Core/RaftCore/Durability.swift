@@ -121,7 +121,7 @@ extension RaftNode {
     var isDirty: Bool {
         let submitted = durability.submittedHardState
         return term != submitted.term || vote != submitted.vote || log.submitted < log.last.index
-            || durability.mustPersistBase || isRepairing != submitted.isRepairing
+            || durability.mustPersistBase || (repair != nil) != submitted.isRepairing
     }
 
     /// Whether the batch in flight has taken too long. Time spent behind other groups' batches

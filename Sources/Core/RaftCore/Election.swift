@@ -13,8 +13,11 @@ extension RaftNode {
         case .follower, .preCandidate, .candidate:
             if electionElapsed >= electionTimeout + electionDelay { electionTimedOut(&effects) }
             repeatRefusedPreVotes(&effects)
-            checkForLoss(&effects)
-            requestRepair(&effects)
+            if distrust == nil {
+                checkForLoss(&effects)
+                requestRepair(&effects)
+            }
+            requestProof(&effects)
             forgetOldPreVote()
         }
         // Time spent waiting for free space does not count toward a disk stall.
@@ -158,6 +161,11 @@ extension RaftNode {
     }
 
     private var hasWonPreVote: Bool { role == .preCandidate && quorum.outcome(of: ballot) == .won }
+
+    /// Ends this node's leadership, if another voter could take it.
+    package mutating func stepDownUnlessAlone() {
+        if membership.voters != [id] { becomeFollower(term: term, leader: nil) }
+    }
 
     /// Whether only `holdElection` keeps this node from starting an election.
     package var isElectionHeld: Bool { holdsElection && hasWonPreVote }

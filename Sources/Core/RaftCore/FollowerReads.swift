@@ -6,6 +6,7 @@
 // began:
 //
 //   - At once, if it and the asker are a majority: both were in this term after the reads began.
+//     An asker that may have forgotten a later term does not count (`Distrust.swift`).
 //   - At once, if it holds a lease.
 //   - Otherwise when a majority has confirmed a round of heartbeats that started after the request.
 //
@@ -91,9 +92,10 @@ extension RaftNode {
     private func isLeadershipProven(for request: QueuedReadRequest) -> Bool {
         if let leaseEnd, leaseEnd > now { return true }
         let ownID = id
+        let countsAsker = request.id < ReadRequest.distrustBits
         return quorum.isReached(
             by: leaderState.progress.lazy.map { member in
-                member.id == ownID || member.id == request.follower
+                member.id == ownID || countsAsker && member.id == request.follower
                     || request.round.map { member.round >= $0 } ?? false
             }
         )

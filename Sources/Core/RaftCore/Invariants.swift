@@ -18,7 +18,7 @@ extension RaftNode {
         if log.last.term > term { return "an entry is newer than the term" }
         if appliedReported > commit { return "applied is higher than commit" }
         if electionTimeout < configuration.electionTicks { return "election timeout too short" }
-        if isRepairing != (lossCheck == nil) {
+        if (repair == nil) == (lossCheck == nil) {
             return "a node needs either a log repair or a loss check"
         }
         if isRepairing, role != .follower { return "a repairing node campaigns" }

@@ -27,7 +27,8 @@
 //
 // The check makes most such losses harmless, but not all. If no leader remembers the
 // acknowledgements, the loss goes undetected. And the node may also have forgotten terms, in which
-// case the argument above does not apply.
+// case the argument above does not apply. `Distrust.swift` covers the copies that the driver
+// detects.
 //
 // Both kinds of request carry a token that differs after a restart. A response to an earlier
 // process is ignored, because it may predate the latest loss.
@@ -58,7 +59,7 @@ struct LogRepair: Hashable, Sendable {
 
 extension RaftNode {
     /// Whether this node may lack entries that it has acknowledged: then it does not vote.
-    package var isRepairing: Bool { repair != nil }
+    package var isRepairing: Bool { repair != nil || distrust != nil }
 
     /// Forgets how far the log matched the previous leader's, and restarts the repair or loss check
     /// for the new term.
@@ -125,10 +126,11 @@ extension RaftNode {
             lossCheck?.isAnswered = true
             return
         }
-        lossCheck = nil
-        repair = LogRepair(token: random.next())
+        startRepair()
         effects.loss = Loss(acknowledged: response.acknowledged.index, durable: log.durable)
     }
+
+    mutating func startRepair() { (lossCheck, repair) = (nil, LogRepair(token: random.next())) }
 
     /// Whether the entry is durable here. An outdated disk copy may have a different entry at the
     /// same index.

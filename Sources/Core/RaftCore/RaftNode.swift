@@ -25,6 +25,7 @@
 //     Durability                          waiting for the disk
 //     Settled                             turns without `flush`
 //     LogRepair                           recovering lost entries
+//     Distrust                            starting from a copy
 //
 // The node must never: read a clock, use randomness other than its configured seed, trap on any
 // message, or send a vote or an acknowledgement before the data that it depends on is durable.
@@ -102,6 +103,8 @@ package struct RaftNode: Sendable {
     var repair: LogRepair?
     /// The state of asking the leader whether this node has lost entries; `nil` during a repair.
     var lossCheck: LossCheck?
+    /// The state of asking the leader for its proof, while the node's files may be outdated.
+    var distrust: LossCheck?
 
     /// Whether the disk is full; set by the driver. Batches then wait, and so do the messages that
     /// depend on them. A leader keeps leading, because its reads need no disk and the other disks
@@ -203,7 +206,7 @@ package struct RaftNode: Sendable {
     package var isTransferring: Bool { leaderState.transfer != nil }
 
     var hardState: HardState {
-        HardState(term: term, vote: vote, commit: commit, isRepairing: isRepairing)
+        HardState(term: term, vote: vote, commit: commit, isRepairing: repair != nil)
     }
 
     /// Processes one input. Call `flush` before executing the effects.

@@ -85,6 +85,9 @@ extension RaftNode {
             answerVote(request, from: message.from)
         case .voteResponse(let response):
             countVote(response, from: message.from, &effects)
+        case .appendRequest where distrust != nil, .heartbeat where distrust != nil,
+            .snapshotChunk where distrust != nil:
+            _ = followLeader(message.from, &effects)
         case .appendRequest(let request):
             guard followLeader(message.from, &effects) else { return }
             appendEntries(request, from: message.from, &effects)
@@ -116,6 +119,7 @@ extension RaftNode {
         case .readRequest(let request):
             queueReadRequest(request, from: message.from, &effects)
         case .readResponse(let response):
+            handleProof(response)
             handleReadResponse(response, &effects)
         case .uses: break
         }

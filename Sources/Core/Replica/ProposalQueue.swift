@@ -195,6 +195,7 @@ struct ProposalQueue: Sendable {
     /// as fit. `nil` if there are none.
     mutating func nextProposal(
         at time: MachineTime,
+        _ dateOffset: DateOffset,
         tick: Int
     ) -> (payload: ArraySlice<UInt8>, decoded: DecodedEntry, token: ProposalToken)? {
         guard hasProposal else { return nil }
@@ -220,6 +221,7 @@ struct ProposalQueue: Sendable {
         let token = ProposalToken(rawValue: lastToken)
         let payload = EntryPayload.encode(
             time: time,
+            dateOffset: dateOffset,
             count: count,
             encodedCommands: commands.bytes[...]
         )

@@ -18,6 +18,7 @@ package import StateMachine
 struct EntryInProgress: Sendable {
     let position: LogPosition
     let time: MachineTime
+    let dateOffset: DateOffset
     let commands: [Command]
     let waiters: Waiters
     /// Whether its messages go to subscribers.
@@ -105,6 +106,7 @@ extension Replica {
         return EntryInProgress(
             position: entry.position,
             time: decoded.time,
+            dateOffset: decoded.dateOffset,
             commands: commands,
             waiters: waiters,
             publishes: publishes && !isFromBeforeStart(entry.position, stamped: decoded.time)
@@ -123,6 +125,7 @@ extension Replica {
         // Advance the state machine's clock to the entry's timestamp.
         machine.beginEntry(
             at: entry.time,
+            dateOffset: entry.dateOffset,
             commandCount: commands.count,
             index: entry.position.index.rawValue
         )

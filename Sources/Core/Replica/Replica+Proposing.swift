@@ -15,7 +15,7 @@ extension Replica {
             timeEntryPeriod = ticks / Limits.timeEntryTicks
         }
         proposals.encodeSaves { patcher.encode($0, at: now, raft, applied: applied, machine) }
-        while let proposal = proposals.nextProposal(at: now, tick: ticks) {
+        while let proposal = proposals.nextProposal(at: now, dateOffset, tick: ticks) {
             guard isReadableByAll(proposal.decoded) else {
                 for token in proposals.refused(proposal.token).tokens {
                     effects.answer(token, .unreadableEntry)
@@ -28,9 +28,10 @@ extension Replica {
     }
 
     /// Whether an idle leader must propose an entry without commands, whose timestamp expires the
-    /// records that are due. Otherwise they would wait for the next write. Not needed while another
-    /// proposal is pending. Each costs a sync, so only a sweep gets several in a period.
+    /// records that are due, or has a new offset. Not needed while another proposal is pending.
+    /// Each costs a sync, so only a sweep gets several in a period.
     private func isTimeEntryDue(at now: MachineTime) -> Bool {
+        if dateOffset != machine.dateOffset { return !proposals.hasPending(in: raft.term) }
         guard let deadline = machine.nextDeadline else { return false }
         let isNewPeriod = timeEntryPeriod != ticks / Limits.timeEntryTicks
         guard isNewPeriod || deadline <= machine.time else { return false }

@@ -113,7 +113,9 @@ package struct Replica: Sendable {
     var clock = Instant.zero
     /// The monotonic time and the end of the log when the process started.
     let start: (instant: Instant, last: LogPosition)
-    var groupClock = GroupClock()
+    var groupClock: GroupClock
+    /// The offset that this node logs while it leads.
+    var dateOffset = DateOffset.zero
     /// What the hosts' clocks showed in the latest whole turn.
     var hostsTime: HostsTime?
     /// The group's time in the latest turn.
@@ -161,6 +163,7 @@ package struct Replica: Sendable {
         self.tuning = tuning
         self.highestLevel = highestLevel
         start = (raft.now, raft.log.last)
+        groupClock = GroupClock(gapMilliseconds: tuning.gapMilliseconds)
         applied = raft.snapshot.position.index
         committed = applied
         snapshots = SnapshotPolicy(tuning: tuning, snapshotIndex: applied, group: group)
@@ -229,13 +232,16 @@ package struct Replica: Sendable {
     @discardableResult
     package mutating func persisted(_ mark: PersistMark) -> TurnLength {
         raft.step(.persisted(mark), into: &raftEffects)
-        return turnAfterRoutine
+        // A vote may be due, and only a whole turn adds the time to it.
+        return raft.leader == nil ? .whole : turnAfterRoutine
     }
 
     private var turnAfterRoutine: TurnLength {
         raftEffects.readable.isEmpty && raftEffects.violation == nil && !isStopped && raft.isSettled
             ? .short : .whole
     }
+
+    package mutating func distrustLog() { raft.distrustLog() }
 
     package mutating func transferLeadership(to target: NodeID) {
         raft.step(.transferLeadership(to: target), into: &raftEffects)

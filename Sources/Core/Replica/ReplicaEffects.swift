@@ -164,6 +164,8 @@ package struct Tuning: Sendable {
     package var useBatchTicks = 20
     /// The number of groups that share the node's memory.
     package var groupCount = 1
+    /// If the monotonic clock moves so far between two turns, a leader no longer trusts it.
+    package var gapMilliseconds = HostClocks.tolerance
 
     package init(parkingTicks: Int, pendingTicks: Int) {
         self.parkingTicks = parkingTicks

@@ -26,7 +26,7 @@ extension StateMachine {
         let slots = HashSlot.range(ofGroup: number, groupCount: count)
         var child = StateMachine(seed: parent.keyspace.seed, level: parent.level)
         // Brings the empty timer wheel to the present.
-        child.beginEntry(at: parent.time, commandCount: 0, index: 0)
+        child.beginEntry(at: parent.time, dateOffset: parent.dateOffset, commandCount: 0, index: 0)
         (child.nextSequence, child.policies) = (parent.nextSequence, parent.policies)
         if parent.sweep != nil { child.sweep = 0 }
         if number.isMultiple(of: children) {

@@ -63,6 +63,8 @@ package struct StateMachine: Sendable {
         set { keyspace.time = newValue }
     }
 
+    package var dateOffset: DateOffset { keyspace.dateOffset }
+
     /// See `Keyspace.publications`.
     package var publications: [Publication]? {
         get { keyspace.publications }
@@ -86,7 +88,13 @@ package struct StateMachine: Sendable {
     /// Advances the clock to the time stamp of the entry at `index`, unless it is already ahead,
     /// and removes a limited number of expired records. Later entries remove the rest. Also
     /// continues the sweeps of policies and of flushed keys.
-    package mutating func beginEntry(at stamp: MachineTime, commandCount: Int, index: UInt64) {
+    package mutating func beginEntry(
+        at stamp: MachineTime,
+        dateOffset: DateOffset = .zero,
+        commandCount: Int,
+        index: UInt64
+    ) {
+        if level.has(.dateOffsets) { keyspace.dateOffset = dateOffset }
         if stamp > time {
             for table in receipts.indices { receipts[table].advance(from: time, to: stamp) }
             time = stamp
@@ -228,6 +236,7 @@ package struct StateMachine: Sendable {
         if level >= .fourth {
             word = (signals.words + [applications.digest]).reduce(word, DigestFunction.mix)
         }
+        if level >= .seventh { word = DigestFunction.mix(word, dateOffset.word) }
         word = keyspace.sessionKeys.digest(after: word)
         return StateDigest(rawValue: receipts.reduce(word) { $1.digest(after: $0) })
     }

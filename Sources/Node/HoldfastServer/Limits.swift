@@ -153,8 +153,10 @@ enum Limits {
     /// soon after space is freed.
     static let spaceCheckTicks = 4
 
-    /// Ticks between periodic `Notice` frames to a peer: a few seconds.
-    static let noticeTicks = 100
+    /// Ticks between periodic `Notice` frames to a peer, which carry the clock: about a second.
+    static let noticeTicks = 20
+    /// Ticks between writes of the peers' progress: a minute, and a multiple of `publishTicks`.
+    static let progressTicks = 1_200
     /// Ticks between checks of `LevelWatch`: about a second.
     static let levelCheckTicks = 20
     /// Ticks between updates of the `StatusBoard`.

@@ -115,7 +115,7 @@ private final class Run {
                 switch try reader.read(fromScript: frame, in: program) {
                 case .reply(let reply): return reply
                 case .time:
-                    let time = sandbox.time.millisecondsSince1970
+                    let time = sandbox.date.millisecondsSince1970
                     return .array([.text("\(time / 1_000)"), .text("\(time % 1_000 * 1_000)")])
                 case .call(let parsed): call = parsed
                 }

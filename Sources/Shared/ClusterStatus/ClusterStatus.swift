@@ -29,6 +29,7 @@ package struct ClusterStatus: Sendable {
             self.nodes[index].isMember = isMember
             let refusers = self.nodes.filter { $0.refuses.contains(node.id) }.map(\.name)
             self.nodes[index].refusedBy = refusers
+            self.nodes[index].cloneHost = nodes.compactMap { $0.clones[node.id] }.min()
             self.nodes[index].isOutdated =
                 runsRetiredRelease(node) || nodes.contains { $0.outdatedPeers.contains(node.id) }
         }
@@ -195,6 +196,8 @@ package struct ClusterStatus: Sendable {
             }
             if let problem = node.problem {
                 if !memberGroups.isEmpty { reasons.append("\(node.name): \(problem)") }
+            } else if node.hasCopiedFiles, !leaderless.isEmpty {
+                reasons.append("\(node.name) \(node.condition)")
             } else if !node.waitsFor.isEmpty
                 || ((node.isStopping || !node.refusedBy.isEmpty) && !memberGroups.isEmpty)
             {
@@ -280,7 +283,15 @@ extension NodeReport {
         if !waitsFor.isEmpty {
             parts.append("new: waits for \(waitsFor.joined(separator: ", "))")
         }
-        if repairing > 0 { parts.append("repairs its log: does not vote in \(repairing) groups") }
+        if let cloneHost { parts.append("has a clone at \(cloneHost), which is refused: stop it") }
+        if hasCopiedFiles {
+            parts.append(
+                "runs on copied or older files, and votes only after a leader has repaired them; "
+                    + "without a leader, see docs/operations/copies.md"
+            )
+        } else if repairing > 0 {
+            parts.append("repairs its log: does not vote in \(repairing) groups")
+        }
         if isMemoryFull { parts.append("its memory is full: it accepts no new data") }
         if let problem = disk.problem { parts.append(problem) }
         if !storageFaults.isEmpty {

@@ -191,16 +191,11 @@ extension ClusterStatus {
                 "\($0.name): its clock is \($0.clockOffsetSeconds.magnitude) s \(side) "
                 + "the others: correct it"
         }
-        if let ahead = members.map(\.loggedSecondsAhead).max(), ahead >= secondsMin {
+        let error = members.map { max($0.loggedSecondsAhead, $0.loggedSecondsBehind) }.max() ?? 0
+        if error >= secondsMin {
             warnings.append(
-                "the cluster's time is \(ahead) s ahead of the clocks, so dates are wrong: see "
-                    + "docs/operations/clocks.md"
-            )
-        }
-        if let behind = members.map(\.loggedSecondsBehind).max(), behind >= secondsMin {
-            warnings.append(
-                "the cluster's time is \(behind) s behind the clocks, so timeouts take half as "
-                    + "long until it has caught up: see docs/operations/clocks.md"
+                "the cluster's dates are wrong by \(error) s until its upgrade is finished: run "
+                    + "'holdfast upgrade finalize'"
             )
         }
         if let apart = members.map(\.clockDisputeSeconds).max(), apart >= secondsMin {

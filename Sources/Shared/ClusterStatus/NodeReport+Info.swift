@@ -57,6 +57,7 @@ extension NodeReport {
         Field("transport_keys", \.transportKeys),
         Field("tls_cert_expires_in_seconds", \.certificateSeconds),
         Field("refuses_disks_of", \.refuses), Field("waits_for", \.waitsFor),
+        Field("clones", \.clones), Field("copied_files", \.hasCopiedFiles),
         Field("app_memory_percent", \.usedShares), Field("memory_warnings", \.memoryWarnings),
         Field("clock_offset_seconds", \.clockOffsetSeconds),
         Field("logged_time_ahead_seconds", \.loggedSecondsAhead),

@@ -79,6 +79,12 @@ package struct NodeReport: Sendable {
     package var refuses: [UInt64] = []
     /// The names of the nodes that refuse this one. Only `ClusterStatus` can know them.
     package var refusedBy: [String] = []
+    /// The hosts of the clones that this node refuses, by the id that they use.
+    package var clones: [UInt64: String] = [:]
+    /// The host of a clone of this node. Only `ClusterStatus` can know it.
+    package var cloneHost: String?
+    /// Whether the node runs on copied or older files, which are not repaired yet.
+    package var hasCopiedFiles = false
     /// Whether its release or level is too old for the others. Only `ClusterStatus` can know that.
     package var isOutdated = false
     /// Whether the node was asked to stop, and only serves until its balancers have noticed that.

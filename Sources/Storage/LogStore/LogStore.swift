@@ -82,6 +82,8 @@ package final class LogStore {
         package var resealedRows = 0
     }
 
+    package var lastRow: UInt64 { last.sequence }
+
     /// The size of the journal's rows, and of those that are still needed.
     package var journalBytes: (total: Int, live: Int) { (map.totalBytes, map.liveBytes) }
 

@@ -19,6 +19,7 @@ extension RecoveredGroup {
             var commands = try EntryPayload(decoding: payload)
             machine.beginEntry(
                 at: commands.time,
+                dateOffset: commands.dateOffset,
                 commandCount: commands.count,
                 index: entry.index.rawValue
             )

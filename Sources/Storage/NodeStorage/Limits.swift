@@ -49,4 +49,7 @@ enum Limits {
     static let reportInterval: UInt64 = 60_000_000_000
     /// Nanoseconds for which a refused peer counts as running. It connects several times a second.
     static let outdatedTime: UInt64 = 3_000_000_000
+    /// Maximum size of the file `progress`, which takes 16 bytes for each peer that the node has
+    /// met.
+    static let progressBytesMax = 128 * 1024
 }

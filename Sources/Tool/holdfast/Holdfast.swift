@@ -76,6 +76,7 @@ struct Holdfast: AsyncParsableCommand {
         } catch {
             (error as? CommandFailure ?? (error as? AdminFailure).map(CommandFailure.init))?.exit()
             if let setup = error as? SetupError { fail(setup.reason) }
+            CommandFailure(message(for: error), code: exitCode(for: error).rawValue).printJSON()
             exit(withError: error)
         }
     }

@@ -229,10 +229,8 @@ struct RedisSurfaceTests {
                 try run("--compare")
                     == #"0 {"equal":5,"different":0,"missing":0,"extra":0,"skipped":0}"#
             )
-            #expect(
-                ask(target, "PEXPIRETIME", "hash") == ":4102444800123"
-                    && ask(target, "SCARD", "set") == ":9000"
-            )
+            let end = Int(ask(target, "PEXPIRETIME", "hash").dropFirst()) ?? 0
+            #expect(abs(end - 4_102_444_800_123) <= 2_000 && ask(target, "SCARD", "set") == ":9000")
             #expect(
                 ask(target, "DEL", "ended") == ":1" && ask(target, "SET", "changed", "2") == "+OK"
             )

@@ -94,7 +94,7 @@ struct RepairTests {
         }
     }
 
-    @Test("an outdated copy of the whole directory is detected by the leaders, and repaired")
+    @Test("an outdated copy of the whole directory is detected, and repaired")
     func oldImage() async throws {
         try await TestCluster.with(settings: Self.settings) { cluster in
             let victim = "n2"
@@ -111,8 +111,7 @@ struct RepairTests {
             try files.moveItem(atPath: path, toPath: path + ".newer")
             try files.moveItem(atPath: path + ".image", toPath: path)
             try cluster.start(victim)
-            let notice = "the disk contains less than this node has acknowledged"
-            try await cluster.wait(for: notice, from: victim)
+            try await cluster.wait(for: "runs on copied or older files", from: victim)
             try await cluster.waitForRepair(of: victim)
             try await cluster.wait(for: "the log is whole again", from: victim)
             try cluster.write(400..<500)

@@ -53,7 +53,8 @@ struct MonitoringTests {
             }
             let samples = try HttpTests.get("/metrics", cluster).text.split(separator: "\n")
                 .filter { !$0.hasPrefix("#") }
-            let told = Self.names(in: samples.joined(separator: "\n"))
+            // Only a clone gives this one a sample.
+            let told = Self.names(in: samples.joined(separator: "\n")).union(["holdfast_clone"])
             for file in ["holdfast.rules.yml", "grafana.json"] {
                 let url = Self.directory.appendingPathComponent(file)
                 let named = Self.names(in: try String(contentsOf: url, encoding: .utf8))

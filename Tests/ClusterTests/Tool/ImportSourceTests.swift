@@ -1,102 +1,8 @@
-// Runs `holdfast import` and `export` against real Redis servers that fail, and follows the advice.
+// Runs `holdfast import` against real Redis servers that fail, and follows the advice.
 
 import Foundation
 import TestConditions
 import Testing
-
-/// A Redis server, which ends with this object. `REDIS_SERVER` names another program.
-private final class Redis {
-    let port: Int
-    let busPort: Int
-    private let process = Process()
-
-    var url: String { "redis://127.0.0.1:\(port)" }
-
-    init(_ cluster: TestCluster, _ options: String = "") async throws {
-        let ports = try TestCluster.freePorts(2)
-        (port, busPort) = (ports[0], ports[1])
-        process.executableURL = try URL(
-            filePath: ProcessInfo.processInfo.environment["REDIS_SERVER"]
-                ?? installed("redis-server")
-        )
-        let line =
-            "--port \(port) --cluster-port \(busPort) --bind 127.0.0.1 --logfile \(port).log "
-            + "--cluster-config-file \(port).conf \(options)"
-        process.arguments = ["--dir", cluster.directory, "--save", ""] + words(line)
-        try process.run()
-        try await cluster.wait { (try? RawClient(port: ports[0])) != nil }
-    }
-
-    /// Returns a way to this server that sends `commands` just before a client's SCAN with this
-    /// number, or without commands cuts the connection there. An import's first SCAN is a probe.
-    func relay(atScan number: Int, _ commands: String? = nil) throws -> Relay {
-        var scans = 0
-        return try Relay(to: port) { [port] request in
-            guard request.contains("\r\nSCAN\r\n") else { return true }
-            scans += 1
-            guard scans == number else { return true }
-            return commands.flatMap { try? ask(port, $0) } != nil
-        }
-    }
-
-    func fill(_ count: Int) throws {
-        try ask(port, "MSET" + (0..<count).map { " k\($0) 1" }.joined())
-    }
-
-    deinit { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
-}
-
-extension Relay {
-    fileprivate var url: String { "redis://127.0.0.1:\(port)" }
-}
-
-private func words(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
-
-/// Sends commands that are separated by `; `, and returns the first line of each reply's value.
-@discardableResult
-private func ask(_ port: Int, _ lines: String) throws -> String {
-    try lines.split(separator: "; ").map { line in
-        let client = try RawClient(port: port, seconds: 60)
-        client.send(command: words(String(line)))
-        let reply = client.line() ?? ""
-        return reply.hasPrefix("$") && reply != "$-1" ? client.line() ?? "" : reply
-    }.joined(separator: " ")
-}
-
-extension TestCluster {
-    /// Returns the source and the options for the user `r`, whose password is `secret`.
-    fileprivate func reader(at port: Int) throws -> String {
-        try "secret".write(toFile: data("password"), atomically: true, encoding: .utf8)
-        return "redis://r@127.0.0.1:\(port) --source-password-file \(data("password"))"
-    }
-
-    fileprivate static func withNode(_ body: (TestCluster, Int) async throws -> Void) async throws {
-        try await with(nodeCount: 1) { cluster in
-            let port = try cluster.port(of: "n1")
-            try await cluster.wait { (try? ask(port, "IMPORT.END")) == ":0" }
-            try await body(cluster, port)
-        }
-    }
-
-    @discardableResult
-    fileprivate func importing(
-        _ line: String,
-        _ code: Int32,
-        _ text: String,
-        at location: SourceLocation = #_sourceLocation
-    ) throws -> String {
-        let result = try holdfast(
-            ["import", "--config", configurationPath] + line.components(separatedBy: " ")
-        )
-        #expect(
-            result.code == code && result.text.contains(text),
-            "\(result)",
-            sourceLocation: location
-        )
-        #expect(!result.text.contains("secret"), sourceLocation: location)
-        return result.text
-    }
-}
 
 @Suite("The sources of an import", .realTime, .needs("redis-server"))
 struct ImportSourceTests {
@@ -321,6 +227,47 @@ struct ImportSourceTests {
         }
     }
 
+    @Test("a copy that reads back wrong is written again")
+    func readBack() async throws {
+        try await TestCluster.withNode { cluster, here in
+            let redis = try await Redis(cluster)
+            try ask(redis.port, "SET a right")
+            var (isCopied, changes) = (false, [String?]())
+            let relay = try Relay(to: here) { request in
+                if isCopied, changes.isEmpty {
+                    changes.append(try? ask(here, "IMPORT.PUT a string -1 0 1 wrong"))
+                }
+                isCopied = isCopied || request.contains("right")
+                return true
+            }
+            defer { relay.close() }
+            try cluster.reconfigure("standalone-port: \(here)", "standalone-port: \(relay.port)")
+            try cluster.importing(redis.url, 0, "1 keys copied")
+            #expect(try changes == [":1"] && ask(here, "GET a") == "right")
+            withExtendedLifetime(redis) {}
+        }
+    }
+
+    @Test("a full memory fails the trial key, and does not use up the first import")
+    func trial() async throws {
+        try await TestCluster.withNode { cluster, _ in
+            let (redis, company) = (try await Redis(cluster), try Company(cluster))
+            try ask(redis.port, "SET a 1")
+            try company.tool("apps set blog --max-memory 64KiB")
+            let blog = try company.connect("blog")
+            // Ever smaller values, until not even the trial key fits.
+            for size in [10_000, 100, 1] {
+                let value = String(repeating: "x", count: size)
+                try await cluster.wait {
+                    try (0..<100).contains { _ in try blog.ask("SET \(UUID()) \(value)") != ["OK"] }
+                }
+            }
+            try cluster.importing("\(redis.url) --app blog", 69, "OOM")
+            try cluster.importing("--finish --app blog", 1, "no import is running")
+            withExtendedLifetime(redis) {}
+        }
+    }
+
     @Test("copies without a record of their source accept a new one only on demand")
     func unrecorded() async throws {
         try await TestCluster.withNode { cluster, here in
@@ -416,39 +363,6 @@ struct ImportSourceTests {
                 "give --source-cert"
             )
             withExtendedLifetime(redis) {}
-        }
-    }
-}
-
-@Suite("An export", .realTime, .needs("redis-server"))
-struct ExportTests {
-    @Test("makes the matching keys equal, and changes nothing unasked")
-    func replacing() async throws {
-        try await TestCluster.withNode { cluster, here in
-            let redis = try await Redis(cluster)
-            func export(_ line: String, _ code: Int32, _ text: String) throws {
-                let result = try cluster.holdfast(
-                    ["export", "--config", cluster.configurationPath] + words(line)
-                )
-                #expect(result.code == code && result.text.contains(text), "\(line): \(result)")
-                #expect(!result.text.contains("s:out"))
-            }
-            try ask(here, "SET s:a 1 EX 900; HSET s:h f 1; SADD s:s m; RPUSH s:l 1 2; SET other 1")
-            try ask(redis.port, "MSET s:out 1 s:h old queue 1")
-            try export("\(redis.url) --match s:*", 1, "--replace")
-            try export("\(redis.url) --replace --database 1", 1, "has no such keys")
-            try export("\(redis.url) --replace --match sess:*", 1, "has no such keys")
-            try export("redis://127.0.0.1:\(here) --replace", 1, "is Holdfast")
-            let line = "\(redis.url) --match s:* --replace"
-            try export(line + " --dry-run", 0, "4 keys would be copied, and 1 would be deleted")
-            #expect(try ask(redis.port, "DBSIZE") == ":3")
-            try ask(redis.port, "CONFIG SET maxmemory 1")
-            try export(line, 69, "again with --replace")
-            try ask(redis.port, "CONFIG SET maxmemory 0")
-            for _ in 0..<2 { try export(line + " --json", 0, #""copied":4"#) }
-            #expect(try ask(redis.port, "EXISTS s:out other; GET queue; LLEN s:l") == ":0 1 :2")
-            #expect(try ask(redis.port, "PEXPIRETIME s:a") == ask(here, "PEXPIRETIME s:a"))
-            try cluster.importing("\(redis.url) --match s:* --compare", 0, "4 keys are equal")
         }
     }
 }

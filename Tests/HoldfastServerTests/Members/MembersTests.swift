@@ -132,11 +132,11 @@ struct MembersTests {
         #expect(directory.reached(old) == .changed)
         #expect(directory.members == [old, third])
         #expect(directory.node(old.id) == old)
-        var seen = new
-        seen.host = "10.9.9.9"
-        directory.recordConnection(old.id, at: seen.host)
-        #expect(directory.addresses(of: old.id) == [new, old, seen])
-        directory.recordConnection(old.id, at: old.host)
+        var edited = new
+        edited.host = "10.9.9.9"
+        directory.recordEdit([edited])
+        #expect(directory.addresses(of: old.id) == [new, old, edited])
+        directory.recordEdit([old])
         #expect(directory.addresses(of: old.id).map(\.host) == [new.host, old.host, old.host])
         #expect(directory.reached(new) == .changed)
         #expect(directory.node(old.id) == new)

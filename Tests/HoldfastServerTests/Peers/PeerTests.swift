@@ -308,10 +308,11 @@ struct PeerTests {
             bench.reactor.peers.post(answer, GroupID(1))
             second.embeddedEventLoop.run()
         }
-        #expect(try first.readOutbound(as: ByteBuffer.self) == nil)
+        let reply = Frame.reply(bench.node.id, process: try #require(bench.node.hello.process))
+        #expect(try bench.frames(from: first) == [reply])
         let read = try bench.frames(from: second)
-        #expect(read.count == 3)
-        #expect(read.first == .hello(bench.node.hello))
+        #expect(read.count == 4)
+        #expect(read.starts(with: [reply, .hello(bench.node.hello)]))
         #expect(read.contains(.message(GroupID(1), answers[0])))
         // Its next request comes on the other connection.
         let question = PreVoteRequest(proposedTerm: Term(4), last: .origin)

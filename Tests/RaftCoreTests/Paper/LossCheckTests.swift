@@ -43,6 +43,21 @@ struct LossCheckTests {
         return (cluster, image)
     }
 
+    @Test(
+        "a known copy does not count toward the majority that proves its leader",
+        arguments: [(1, true), (UInt64.max, false)]
+    )
+    func proof(id: UInt64, isAnswered: Bool) {
+        var (cluster, _) = group()
+        let term = cluster[1].term.rawValue
+        cluster.step(
+            one,
+            .received(message(from: 3, to: 1, term: term, .readRequest(.init(id: id))))
+        )
+        let answers = cluster.sent { if case .readResponse = $0.body { true } else { false } }
+        #expect(answers.isEmpty != isAnswered)
+    }
+
     @Test("it detects the loss, and gets the missing entries from the previous leader")
     func found() {
         var (cluster, image) = group()

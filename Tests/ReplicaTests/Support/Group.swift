@@ -80,7 +80,7 @@ struct Group {
     var answersPerTurnMax = 0
     var failure: String?
     let firstLevel: ClusterLevel
-    let tuning: Tuning
+    private(set) var tuning: Tuning
     let configure: @Sendable (inout RaftConfiguration) -> Void
 
     enum RESPLayer {
@@ -115,10 +115,13 @@ struct Group {
         seed: UInt64 = 1,
         level: ClusterLevel = .floor,
         tuning: Tuning = Tuning(parkingTicks: 30, pendingTicks: 60),
+        noticesGaps: Bool = false,
         configure: @escaping @Sendable (inout RaftConfiguration) -> Void = { _ in }
     ) {
         random = SeededRandom(seed)
         (firstLevel, self.tuning) = (level, tuning)
+        // Most tests let hours pass without ticks.
+        if !noticesGaps { self.tuning.gapMilliseconds = .max }
         self.configure = configure
         let voters = (1...size).map { NodeID(UInt64($0)) }
         for id in voters { addMember(id, Membership(voters: voters), seed: seed) }
@@ -174,7 +177,7 @@ struct Group {
     func hostsTime(at id: NodeID) -> HostsTime {
         let ahead = members[index(of: id)].ahead.adding(members[index(of: id)].extra)
         let time = HostTime(millisecondsSince1970: now.advanced(by: ahead).millisecondsSince1970)
-        return HostsTime(agreement, time...time, at: clock(of: id))
+        return HostsTime(agreement, time...time, own: time, at: clock(of: id))
     }
 
     // MARK: Turns

@@ -19,7 +19,7 @@ extension Command {
             switch change {
             case .keep: keep
             case .clear: clear
-            case .to(.at(let time)): "PXAT \(time.millisecondsSince1970)"
+            case .to(.at(let time)), .to(.onDate(let time)): "PXAT \(time.millisecondsSince1970)"
             case .to(.after(let duration)): "PX \(duration.count)"
             }
         }

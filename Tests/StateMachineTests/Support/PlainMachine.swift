@@ -507,7 +507,7 @@ extension PlainMachine {
         switch change {
         case .clear: nil
         case .keep: old?.deadline
-        case .to(.at(let deadline)): deadline
+        case .to(.at(let deadline)), .to(.onDate(let deadline)): deadline
         case .to(.after(let duration)): time.advanced(by: duration)
         }
     }

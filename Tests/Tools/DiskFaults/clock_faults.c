@@ -4,6 +4,7 @@
 //     CLOCK_FAULT_LASTS     seconds from process start until the offset is removed (default:
 //                           never).
 //     CLOCK_FAULT_ARMED     a file. While it exists, clocks run fast, counted from its last change.
+//                           If it is named, the offset also holds only while it exists.
 //     CLOCK_FAULT_SPEED     the speed of the time of day, at least 1. Removing the file corrects it.
 //     CLOCK_FAULT_BOOT_SPEED  the same for CLOCK_BOOTTIME, which measures leases. That clock must
 //                           never go back: end the process before you remove the file.
@@ -72,6 +73,9 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = real_clock_gettime(clock, time);
     struct timespec now;
     int is_right = last >= 0 && real_clock_gettime(CLOCK_BOOTTIME, &now) == 0 && now.tv_sec > last;
+    int saved = errno;
+    if (ahead && armed_path && access(armed_path, F_OK) != 0) is_right = 1;
+    errno = saved;
     if (result == 0 && clock == CLOCK_REALTIME && !is_right) time->tv_sec += ahead;
     if (result == 0 && clock == CLOCK_REALTIME) add_gain(time, day_speed);
     if (result == 0 && clock == CLOCK_BOOTTIME) add_gain(time, boot_speed);

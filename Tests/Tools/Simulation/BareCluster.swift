@@ -52,6 +52,8 @@ class BareCluster {
     /// Breaks the reference cycles.
     func end() { queue = EventQueue() }
 
+    /// The members of each group.
+    var voters: [NodeID] { ids }
     func syncTime(at id: NodeID) -> Int { 2 }
     /// For how long the node's process is still stopped.
     func pause(of id: NodeID) -> Int { 0 }

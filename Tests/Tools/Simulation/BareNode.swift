@@ -43,7 +43,10 @@ class BareNode: SimulatedReactor {
                     limits: limits
                 ),
                 hardState: disk.hardState,
-                snapshot: SnapshotMark(position: .origin, membership: .init(voters: cluster.ids)),
+                snapshot: SnapshotMark(
+                    position: .origin,
+                    membership: .init(voters: cluster.voters)
+                ),
                 entries: disk.entries
             )
             let machine = StateMachine(seed: HashSeed(low: 1, high: 2), level: .latest)

@@ -19,6 +19,8 @@ package enum Counter: Int, CaseIterable, Sendable {
     case misdirectedWrites
     /// Logs that were replaced by an outdated copy.
     case oldImages
+    /// Events of `CopyCluster`.
+    case clones, copiedDisks
     case damageNoticed, salvages, repairsEnded
     case wipedDisks, oldIdsRefused
     case releasesChanged
@@ -33,7 +35,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     /// Events of `FullCluster`.
     case longCommands, evictedClients
     /// Events of `ClockCluster`.
-    case judgedTimes, clockHandovers, clockStarts
+    case judgedTimes, clockHandovers, clockStarts, clockCorrections, uptimeLeaps
     /// Scripts whose guards did not hold.
     case scriptConflicts
     case snapshotsCut, snapshotsStored, snapshotsLost, snapshotsSent, snapshotsInstalled

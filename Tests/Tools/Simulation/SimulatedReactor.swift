@@ -121,9 +121,10 @@ class SimulatedReactor: ReactorHost {
 struct PlainDisk {
     var hardState = HardState()
     var entries: [Entry] = []
+    var rows: UInt64 = 0
 
     mutating func store(_ batch: PersistBatch) {
-        hardState = batch.hardState
+        (hardState, rows) = (batch.hardState, rows + 1)
         guard let first = batch.entries.first else { return }
         while let last = entries.last, last.index >= first.index { entries.removeLast() }
         entries += batch.entries

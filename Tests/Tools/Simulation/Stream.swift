@@ -22,6 +22,7 @@ enum StreamPurpose: UInt64 {
     case sickness
     case memory
     case wrongClocks
+    case copies
 }
 
 /// A seeded random number generator.

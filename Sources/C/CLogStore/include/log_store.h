@@ -25,6 +25,9 @@ int log_store_rename_new(const char *old_name, const char *new_name);
 /// Returns 1 if the path exists on a file system that has no disk, such as a tmpfs.
 int log_store_is_in_memory(const char *path);
 
+/// Returns when a file was created, in milliseconds since 1970; 0 if that is unknown.
+uint64_t log_store_birth(const char *path);
+
 /// Makes SQLite merge adjacent writes (see merging_vfs.c), in all databases that this process opens
 /// from now on.
 void log_store_merge_writes(void);

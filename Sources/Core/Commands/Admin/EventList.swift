@@ -78,7 +78,7 @@ package enum EventList: String, CaseIterable, Sendable {
         let topics = EventTopic.all.filter { EventList($0) == self }
         guard self == .suspicious else {
             return machine.newestEvents(limit: Self.rowsMax, of: topics)
-                .map { .map($0.row(applications)) }
+                .map { .map($0.row(applications, machine.dateOffset)) }
         }
         // A flood of guesses or mismatches must not hide the other signs.
         let events = topics.flatMap {
@@ -98,7 +98,7 @@ package enum EventList: String, CaseIterable, Sendable {
                 case .ended: .null
                 case .expiring, nil: event.kind.isSessionEvent ? .handle(event.handle) : .null
                 }
-            return .map(event.row(applications) + [.init("session", session)])
+            return .map(event.row(applications, machine.dateOffset) + [.init("session", session)])
         }
     }
 
@@ -127,9 +127,9 @@ package enum EventList: String, CaseIterable, Sendable {
 }
 
 extension SessionEvent {
-    fileprivate func row(_ applications: ApplicationTable) -> [RESPPair] {
+    fileprivate func row(_ applications: ApplicationTable, _ offset: DateOffset) -> [RESPPair] {
         [
-            .init("kind", .text(kind.wireName)), .init("at", .time(time)),
+            .init("kind", .text(kind.wireName)), .init("at", .date(of: time, by: offset)),
             .init("subject", .bulk(subject)), .init("reason", .bulk(reason)),
             .init("by", .bulk(actor)), .init("ip", .bulk(ip)), .init("count", .number(count)),
         ] + applications.pair(naming: owner)

@@ -6,6 +6,7 @@
 
 import Bytes
 import HoldfastWire
+import Keyspace
 package import StateMachine
 
 extension CommandTable {
@@ -144,7 +145,7 @@ package struct EventQuery: Sendable {
             let items: [RESPValue] = [
                 .integer(sinceCursor == nil ? 1 : 0),
                 .text((batch?.last ?? machine.lastEvent).text),
-                .array((batch?.events ?? []).map(listed)),
+                .array((batch?.events ?? []).map { listed($0, by: machine.dateOffset) }),
             ]
             // A list of logouts for a restore must have those of all applications.
             guard case .sessions(let scope) = selection,
@@ -154,9 +155,9 @@ package struct EventQuery: Sendable {
         }
     }
 
-    private func listed(_ event: SessionEvent) -> RESPValue {
-        if case .sessions = selection { return event.listed }
-        return .map(event.pairs + applications.pair(naming: event.owner))
+    private func listed(_ event: SessionEvent, by offset: DateOffset) -> RESPValue {
+        if case .sessions = selection { return .map(event.pairs(by: offset)) }
+        return .map(event.pairs(by: offset) + applications.pair(naming: event.owner))
     }
 }
 
@@ -197,13 +198,11 @@ extension EventCursor {
 }
 
 extension SessionEvent {
-    var listed: RESPValue { .map(pairs) }
-
     /// Administrative events have a count instead of a handle.
-    fileprivate var pairs: [RESPPair] {
+    func pairs(by offset: DateOffset) -> [RESPPair] {
         let pairs: [RESPPair] = [
             .init("id", .text(id.text)), .init("kind", .text(kind.wireName)),
-            .init("at", .time(time)),
+            .init("at", .date(of: time, by: offset)),
             kind.isSessionEvent ? .init("handle", .handle(handle)) : .init("count", .number(count)),
             .init("subject", .bulk(subject)), .init("reason", .bulk(reason)),
             .init("by", .bulk(actor)), .init("ip", .bulk(ip)),

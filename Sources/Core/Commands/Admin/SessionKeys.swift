@@ -14,7 +14,7 @@ package enum SessionKeysRequest: Sendable {
     var action: Action {
         switch self {
         case .change(let change): .write(.sessionKeys(change)) { $0.reply }
-        case .list: .read { .array($0.keyspace.sessionKeys.rules.map(\.listed)) }
+        case .list: .read { $0.keyspace.sessionKeys.listed }
         }
     }
 
@@ -43,7 +43,9 @@ package enum SessionKeysRequest: Sendable {
         guard case .map(let pairs) = rule, rule["remember"] != .integer(0) else { return rule }
         let text: String
         if ["keys", "marks", "logins", "logouts"].allSatisfy({ rule[$0] == .integer(0) }) {
-            guard rule["prefix"] != .bulk(SessionKeyRule.builtInPrefix[...]) else { return nil }
+            guard rule["prefix"] != .bulk(SessionKeyRule.builtInPrefix[...]) else {
+                return rule["attached"] == .integer(0) ? nil : rule
+            }
             text = "has seen no key: check its prefix and its database"
         } else if case .integer(100...)? = rule["logins"], rule["logouts"] == .integer(0) {
             text = "has seen many logins and no logout: a logout must delete the key"
@@ -61,9 +63,13 @@ package enum SessionKeysRequest: Sendable {
     }
 }
 
+extension SessionKeys {
+    fileprivate var listed: RESPValue { .array(rules.map { $0.listed(in: self) }) }
+}
+
 extension SessionKeys.ActiveRule {
-    /// The settings, and from `keys` on the counts.
-    fileprivate var listed: RESPValue {
+    /// The settings, and from `keys` on the counts. `attached` counts groups, not keys.
+    fileprivate func listed(in keys: SessionKeys) -> RESPValue {
         .map([
             .init("prefix", .bulk(rule.prefix[...])),
             .init("database", .number(Int(rule.database))),
@@ -72,6 +78,7 @@ extension SessionKeys.ActiveRule {
             .init("marks", .number(markCount)), .init("prevented", .number(preventedCount)),
             .init("groups", .integer(1)), .init("logins", .number(loginCount)),
             .init("logouts", .number(logoutCount)),
+            .init("attached", .integer(keys.hasHadOwners(in: rule.database) ? 1 : 0)),
         ])
     }
 }

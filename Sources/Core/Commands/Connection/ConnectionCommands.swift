@@ -251,7 +251,7 @@ extension CommandTable {
         ),
         CommandRow(
             "TIME",
-            "Returns this node's Unix time in seconds and microseconds.",
+            "Returns the Unix time in seconds and microseconds.",
             .user,
             .connection,
             .arguments,

@@ -103,17 +103,22 @@ extension Action {
     /// The reply has an entry for each of the first handles: null, an error, or the current handle,
     /// the time of the login, and whether a touch is due.
     static func liveness(of handles: [SessionHandle], in application: ApplicationID) -> Action {
-        .readSessions { .array($0.liveness(of: handles, in: application, now: $1).map(\.entry)) }
+        .readSessions { machine, now in
+            let states = machine.liveness(of: handles, in: application, now: now)
+            return .array(states.map { $0.entry(by: machine.dateOffset) })
+        }
     }
 
     static func touch(_ handles: [SessionHandle]) -> Action { .write(.touch(handles)) { $0.reply } }
 }
 
 extension Liveness {
-    fileprivate var entry: RESPValue {
+    fileprivate func entry(by offset: DateOffset) -> RESPValue {
         switch self {
         case .alive(let handle, let loggedInAt, let isTouchDue):
-            .array([.handle(handle), .time(loggedInAt), .integer(isTouchDue ? 1 : 0)])
+            .array([
+                .handle(handle), .date(of: loggedInAt, by: offset), .integer(isTouchDue ? 1 : 0),
+            ])
         case .expiring:
             RESPValue(.notDone("UNAVAILABLE the session is expiring", advice: ", ask again"))
         case .ended: .null

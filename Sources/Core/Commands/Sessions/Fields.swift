@@ -61,7 +61,7 @@ extension RequestReader {
             purpose: .read
         )
         let fields: FieldSelection = names.isEmpty ? .all : .named(names)
-        let action = Action.validate(validate) { validation, _ in
+        let action = Action.validate(validate) { validation, _, _ in
             guard case .valid(let session) = validation.status else { return .null }
             return fields.reply(from: session) ?? .null
         }

@@ -1,6 +1,7 @@
 // SESSION HISTORY and FORGET, which return and erase the traces of one subject.
 
 import HoldfastWire
+import Keyspace
 import StateMachine
 
 extension CommandTable {
@@ -69,15 +70,20 @@ extension RequestReader {
     func history(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let (subject, scope, query) = (try subject(frame), application, try historyQuery(frame))
         let read: @Sendable (StateMachine) -> RESPValue = {
+            let offset = $0.dateOffset
             let events = $0.history(
                 of: subject[...],
                 in: scope,
                 before: query.before[nil],
                 limit: query.count
             )
-            let since = RESPPair("since", .time($0.allEventsSince))
+            let since = RESPPair("since", .date(of: $0.allEventsSince, by: offset))
             return query.joined(
-                [.map([.init("events", .array(events.map(\.listed))), since])],
+                [
+                    .map([
+                        .init("events", .array(events.map { .map($0.pairs(by: offset)) })), since,
+                    ])
+                ],
                 of: [nil]
             )
         }

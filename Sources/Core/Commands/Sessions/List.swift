@@ -119,11 +119,14 @@ extension StateMachine {
     /// that expect them; a key without an expiry ends with the year 9999.
     fileprivate func listed(_ key: Attachment) -> RESPValue? {
         guard let record = keyspace.find(key.key) else { return nil }
-        let end = keyspace.records.deadline(record)?.millisecondsSince1970 ?? 253_402_300_799_000
+        let end =
+            keyspace.records.deadline(record).map(dateOffset.date)?.millisecondsSince1970
+            ?? 253_402_300_799_000
         let times = ["created-at", "issued-at", "logged-in-at", "last-used-at"]
         return .map(
             [.init("handle", .handle(key.handle)), .init("version", .integer(0))]
-                + times.map { RESPPair(key: .text($0), value: .time(key.time)) } + [
+                + times.map { RESPPair(key: .text($0), value: .date(of: key.time, by: dateOffset)) }
+                + [
                     .init("idle-expires-at", .null), .init("expires-at", .number(end)),
                     .init("ip", .bulk(key.ip)), .init("agent", .bulk(key.agent)),
                     .init("device", .bulk(key.device)), .init("aal", .integer(0)),
@@ -133,7 +136,7 @@ extension StateMachine {
     }
 
     fileprivate func listed(_ session: SessionView) -> RESPValue {
-        var pairs = session.listed(agent: agent(of: session))
+        var pairs = session.listed(agent: agent(of: session), dateOffset)
         if let (label, ip) = lastPlace(of: session) {
             pairs.append(.init("last-ip", .bulk(session.detached(ip))))
             pairs.append(.init("last-place", .bulk(session.detached(label))))
@@ -146,12 +149,13 @@ extension StateMachine {
 }
 
 extension SessionView {
-    fileprivate func listed(agent: ArraySlice<UInt8>) -> [RESPPair] {
+    fileprivate func listed(agent: ArraySlice<UInt8>, _ offset: DateOffset) -> [RESPPair] {
+        func date(_ time: MachineTime?) -> RESPValue { .date(of: time, by: offset) }
         let pairs: [RESPPair] = [
             .init("handle", .handle(handle)), .init("version", .number(version)),
-            .init("created-at", .time(createdAt)), .init("idle-expires-at", .time(idleExpiresAt)),
-            .init("expires-at", .time(expiresAt)), .init("issued-at", .time(issuedAt)),
-            .init("logged-in-at", .time(loggedInAt)), .init("last-used-at", .time(lastTouch)),
+            .init("created-at", date(createdAt)), .init("idle-expires-at", date(idleExpiresAt)),
+            .init("expires-at", date(expiresAt)), .init("issued-at", date(issuedAt)),
+            .init("logged-in-at", date(loggedInAt)), .init("last-used-at", date(lastTouch)),
             .init("ip", .bulk(detached(ip))), .init("agent", .bulk(detached(agent))),
             .init("device", .bulk(detached(device))),
             .init("aal", .number(assurance)), .init("policy", .bulk(detached(policy))),

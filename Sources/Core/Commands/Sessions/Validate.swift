@@ -70,6 +70,7 @@ package final class SessionLookup {
     private let fields: FieldSelection
     private var validation = Validation.unknown
     private var now = MachineTime.zero
+    private var offset = DateOffset.zero
 
     fileprivate init(_ proof: consuming ValidateSession, _ fields: FieldSelection) {
         self.proof = proof
@@ -81,13 +82,13 @@ package final class SessionLookup {
     var step: KeyedOperation {
         KeyedOperation(
             slot: proof.handle.slot,
-            action: .validate(proof) { [fields] in $0.reply(with: fields, now: $1) }
+            action: .validate(proof) { [fields] in $0.reply(with: fields, now: $1, $2) }
         )
     }
 
     /// Returns whether the session is valid and small, and nothing has to be logged.
     func find(in machine: borrowing StateMachine, now: MachineTime) -> Bool {
-        self.now = now
+        (self.now, offset) = (now, machine.dateOffset)
         validation = machine.validate(proof, now: now)
         guard case .answer = validation.followUp, case .valid(let session) = validation.status
         else { return false }
@@ -95,7 +96,7 @@ package final class SessionLookup {
     }
 
     package func reply(to frame: RequestFrame) -> RESPValue {
-        frame.withBytes(2) { validation.reply(with: fields, now: now, id: $0) }
+        frame.withBytes(2) { validation.reply(with: fields, now: now, offset, id: $0) }
     }
 
     /// Writes `reply(to:)` without building it.
@@ -104,7 +105,7 @@ package final class SessionLookup {
             return writer.value(reply(to: frame))
         }
         let fields = fields.reply(from: session)
-        let (now, notes) = (now, ValidNotes(validation))
+        let (now, notes) = (now, ValidNotes(validation, offset))
         writer.map(bytesMax: Self.fixedBytesMax + session.textBytesMax, more: fields == nil ? 0 : 1)
         { pairs in
             frame.withBytes(2) { notes.describe(session, now: now, id: $0, to: &pairs) }
@@ -120,15 +121,16 @@ extension Validation {
     fileprivate func reply(
         with fields: FieldSelection,
         now: MachineTime,
+        _ offset: DateOffset,
         id: UnsafeRawBufferPointer? = nil
     ) -> RESPValue {
         guard case .valid(let session) = status else {
-            guard canRefresh else { return status.reply }
+            guard canRefresh else { return status.reply(by: offset) }
             return .map([.init("status", .text("expired")), .init("refresh", .integer(1))])
         }
         var pairs: [RESPPair] = []
         pairs.reserveCapacity(12)
-        ValidNotes(self).describe(session, now: now, id: id, to: &pairs)
+        ValidNotes(self, offset).describe(session, now: now, id: id, to: &pairs)
         if let fields = fields.reply(from: session) { pairs.append(.init("fields", fields)) }
         return .map(pairs)
     }
@@ -142,9 +144,11 @@ private struct ValidNotes {
     private let validUntil: MachineTime?
     private let rotatesAt: MachineTime?
     private let placeAlert: PlaceAlert?
+    private let offset: DateOffset
 
     @inline(__always)
-    init(_ validation: Validation) {
+    init(_ validation: Validation, _ offset: DateOffset) {
+        self.offset = offset
         (oldIDLogin, toleratedMismatch) = (validation.oldIDLogin, validation.toleratedMismatch)
         (idExpiresAt, rotatesAt) = (validation.idExpiresAt, validation.rotatesAt)
         (validUntil, placeAlert) = (validation.validUntil, validation.placeAlert)
@@ -162,7 +166,7 @@ private struct ValidNotes {
         to pairs: inout some PairSink
     ) {
         @inline(__always) func add(_ name: StaticString, _ time: MachineTime?) {
-            pairs.add(name, time.map { Int64(clamping: $0.millisecondsSince1970) })
+            pairs.add(name, time.map { Int64(clamping: offset.date(of: $0).millisecondsSince1970) })
         }
         // An old id works for a grace period. If the user has logged in again since its rotation,
         // it must not benefit: it gets the lower assurance level and the earlier time.
@@ -197,14 +201,15 @@ private struct ValidNotes {
 
 extension SessionStatus {
     /// The reply for a session that cannot be used.
-    var reply: RESPValue {
+    func reply(by offset: DateOffset) -> RESPValue {
         switch self {
         case .valid: return .sessionStatus("valid")
         case .expired: return .sessionStatus("expired")
         case .unknown: return .unknownSession
         case .revoked(let tombstone):
             return .map([
-                .init("status", .text("revoked")), .init("revoked-at", .time(tombstone.endedAt)),
+                .init("status", .text("revoked")),
+                .init("revoked-at", .date(of: tombstone.endedAt, by: offset)),
                 .init(
                     "reason",
                     tombstone.end == .rotated ? .text("rotated") : .bulk(tombstone.note.reason)

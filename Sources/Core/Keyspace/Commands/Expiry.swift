@@ -15,13 +15,16 @@ package enum ExpiryChange: Equatable, Sendable {
 /// A deadline as the client gave it. Negative numbers count as zero.
 package enum ExpiryTime: Equatable, Sendable {
     case at(MachineTime)
+    /// By the hosts' clocks.
+    case onDate(MachineTime)
     /// From the time of the log entry.
     case after(Milliseconds)
 
-    func resolved(at now: MachineTime) -> MachineTime {
+    func resolved(in keyspace: borrowing Keyspace) -> MachineTime {
         switch self {
         case .at(let deadline): deadline
-        case .after(let duration): now.advanced(by: duration)
+        case .onDate(let date): keyspace.dateOffset.time(of: date)
+        case .after(let duration): keyspace.time.advanced(by: duration)
         }
     }
 }
@@ -45,7 +48,7 @@ extension Call {
         }
         let milliseconds = UInt64(clamping: count)
         guard unit == .exat || unit == .pxat else { return .after(Milliseconds(milliseconds)) }
-        return .at(MachineTime(millisecondsSince1970: milliseconds))
+        return .onDate(MachineTime(millisecondsSince1970: milliseconds))
     }
 
     /// Reads the options of SET or GETEX from `start` on; `nil` if none concerns the expiry.

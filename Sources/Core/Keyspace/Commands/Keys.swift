@@ -239,7 +239,10 @@ enum Keys {
         guard let record = keyspace.find(call.key(1)) else { return .integer(-2) }
         guard let deadline = keyspace.records.deadline(record) else { return .integer(-1) }
         // At most `Int64.max`, so rounding to the nearest second cannot overflow.
-        let left = deadline.duration(since: call.command.name.hasSuffix("ttl") ? now : .zero).count
+        let left =
+            call.command.name.hasSuffix("ttl")
+            ? deadline.duration(since: now).count
+            : keyspace.dateOffset.date(of: deadline).millisecondsSince1970
         return .number(call.command.name.hasPrefix("p") ? left : (left + 500) / 1_000)
     }
 
@@ -374,7 +377,7 @@ package struct SetExpiry: Equatable, Sendable {
         guard let record = keyspace.entry(DatabaseKey(key, in: database)).record else {
             return .integer(0)
         }
-        let (new, old) = (time.resolved(at: keyspace.time), keyspace.records.deadline(record))
+        let (new, old) = (time.resolved(in: keyspace), keyspace.records.deadline(record))
         let isAllowed =
             switch condition {
             case .always: true

@@ -104,7 +104,8 @@ extension ByteWriter {
             switch change {
             case .clear: (0, nil)
             case .keep: (1, nil)
-            case .to(.at(let deadline)): (2, deadline.millisecondsSince1970)
+            case .to(.at(let deadline)), .to(.onDate(let deadline)):
+                (2, deadline.millisecondsSince1970)
             case .to(.after(let duration)): (3, duration.count)
             }
         write(kind)

@@ -36,7 +36,8 @@ package struct Sandbox {
         self.base = base
     }
 
-    package var time: MachineTime { base.time }
+    private var time: MachineTime { base.time }
+    package var date: MachineTime { base.dateOffset.date(of: time) }
 
     /// Whether the keys that a client has watched are unchanged.
     package mutating func holds(_ guards: [KeyGuard]) throws(ErrorReply) -> Bool {
@@ -76,7 +77,7 @@ package struct Sandbox {
 
     private func emptyScratch(for database: UInt8) -> Keyspace {
         var scratch = Keyspace(seed: base.seed)
-        scratch.time = time
+        (scratch.time, scratch.dateOffset) = (time, base.dateOffset)
         // During an import, even the deletion of an absent key is an effect.
         scratch.databases[Int(database)].importEndsAt = base.databases[Int(database)].importEndsAt
         return scratch

@@ -109,7 +109,7 @@ enum Imports {
     static func put(_ keyspace: inout Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let (deadline, part) = (try call.importDeadline(3), try Part(call, itemsFrom: 6))
         guard let target = try importable(&keyspace, call) else { return .integer(0) }
-        try part.store(in: target, of: &keyspace, until: time(deadline))
+        try part.store(in: target, of: &keyspace, until: keyspace.deadline(on: deadline))
         if keyspace.isRevival(call.key(1)) { throw .markedCopy }
         return .integer(1)
     }
@@ -196,17 +196,16 @@ enum Imports {
         guard call.expects(state, at: stateAt) else { return nil }
         var next = ImportReceipt(state: .copy, deadline: source, note: note)
         guard state != .copy, keyspace.find(call.key(1)) != nil else {
-            return (next, time(source))
+            return (next, keyspace.deadline(on: source))
         }
         // An earlier key may have been written here before this import.
         next.state = state == .renewed ? .renewed : .changed
         next.isShortened = old?.isShortened == true
         let here = keyspace.end(of: call.key(1))
-        return (next, time(old?.merged(here: here, source: source) ?? max(here, source)))
-    }
-
-    private static func time(_ milliseconds: UInt64) -> MachineTime? {
-        milliseconds == .max ? nil : MachineTime(millisecondsSince1970: milliseconds)
+        return (
+            next,
+            keyspace.deadline(on: old?.merged(here: here, source: source) ?? max(here, source))
+        )
     }
 }
 

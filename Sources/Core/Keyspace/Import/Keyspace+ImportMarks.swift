@@ -31,9 +31,15 @@ extension Keyspace {
         }
     }
 
-    /// Returns a key's deadline in milliseconds; `max` for none.
+    /// Returns the date of a key's deadline in milliseconds; `max` for none.
     func end(of key: DatabaseKey?) -> UInt64 {
-        key.flatMap(find).flatMap(records.deadline)?.millisecondsSince1970 ?? .max
+        key.flatMap(find).flatMap(records.deadline).map(dateOffset.date)?.millisecondsSince1970
+            ?? .max
+    }
+
+    /// The inverse of `end`.
+    func deadline(on date: UInt64) -> MachineTime? {
+        date == .max ? nil : dateOffset.time(of: MachineTime(millisecondsSince1970: date))
     }
 
     /// `oldEnd` is the `end` of the first key before the call.

@@ -59,7 +59,7 @@ package struct SessionFormat: Sendable {
 
     private static let pyramidStart: [UInt8] = [0x7d, 0x94, 0x28, 0x8c, 1, 0x6d, 0x94, 0x7d]
     /// Shorter ids are not secure, and such names are far more often those of other keys.
-    private static let idBytesMin = 20
+    package static let idBytesMin = 20
 
     /// Returns the format of a key; `nil` if it is no session. Only a string has a value.
     static func of(_ name: ArraySlice<UInt8>, _ value: ArraySlice<UInt8>) -> SessionFormat? {

@@ -57,6 +57,14 @@ package struct SessionKeyRule: Equatable, Sendable {
     }
 }
 
+extension [SessionKeyRule] {
+    /// Whether these rules of database 0, or else its format, make a key without owners a session.
+    package func isSession(_ name: ArraySlice<UInt8>, _ value: ArraySlice<UInt8>) -> Bool {
+        first { $0.covers(DatabaseKey(name)) }.map { $0.remember > .zero }
+            ?? (SessionFormat.of(name, value)?.isCertain == true)
+    }
+}
+
 package enum SessionKeyChange: Equatable, Sendable {
     /// Adds a rule, or updates the one with its prefix. Only a database's first seed is used.
     case add(SessionKeyRule, seed: HashSeed)

@@ -132,6 +132,8 @@ package struct SessionKeys: Sendable {
         rules.indices.first { rules[$0].rule.database == database && rules[$0].rule.isBuiltIn }
     }
 
+    package func hasHadOwners(in database: UInt8) -> Bool { has(.owners, in: database) }
+
     func has(_ uses: Uses, in database: UInt8) -> Bool {
         scope(of: database).map { scopes[$0].uses.contains(uses) } ?? false
     }

@@ -77,6 +77,8 @@ extension ReactorCore {
             at: Int(host.now.milliseconds(since: .zero)),
             peers: peers.filter(\.isMember).map { ($0.id, $0.silentTicks(at: ticks)) }
         )
+        let own = hostsTime.own(at: host.now)
+        sample.hasWrongClock = hostsTime.outvotes(own, by: HostClocks.precision, at: host.now)
         measure(&sample)
         let judgement = shared.fitness.withLockedValue { $0.tick(sample) ? $0.judgement : nil }
         if judgement != nil { host.sendVitals() }

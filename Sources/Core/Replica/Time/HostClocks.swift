@@ -1,10 +1,10 @@
 // Finds out what the hosts' clocks show. One of them may be wrong at any moment: set to local time
 // instead of UTC, reset by a dead battery, or not yet synchronized. So nodes send each other their
-// hosts' times, when they connect and every few seconds.
+// hosts' times, when they connect and every second.
 
 package import RaftCore
 
-/// A time of day by a host's clock. Nothing ends by it: it only steers a `GroupClock`.
+/// A time of day by a host's clock. Nothing ends by it: it only decides a `DateOffset`.
 package struct HostTime: Hashable, Comparable, Sendable {
     package let millisecondsSince1970: UInt64
 
@@ -24,6 +24,10 @@ package struct HostTime: Hashable, Comparable, Sendable {
     package func milliseconds(since earlier: HostTime) -> UInt64 {
         max(self, earlier).millisecondsSince1970 - earlier.millisecondsSince1970
     }
+
+    func difference(from other: HostTime) -> UInt64 {
+        max(self, other).milliseconds(since: min(self, other))
+    }
 }
 
 /// The true time is within `range`, if most hosts' clocks are right and have reported.
@@ -38,10 +42,21 @@ package struct HostsTime: Sendable {
 
     package let agreement: Agreement
     private let range: ClosedRange<HostTime>
+    private let own: HostTime
     private let readAt: Instant
 
-    package init(_ agreement: Agreement, _ range: ClosedRange<HostTime>, at now: Instant) {
-        (self.agreement, self.range, readAt) = (agreement, range, now)
+    package init(
+        _ agreement: Agreement,
+        _ range: ClosedRange<HostTime>,
+        own: HostTime,
+        at now: Instant
+    ) {
+        (self.agreement, self.range, self.own, readAt) = (agreement, range, own, now)
+    }
+
+    /// Returns this host's time.
+    package func own(at now: Instant) -> HostTime {
+        own.advanced(by: now.milliseconds(since: readAt))
     }
 
     package func range(at now: Instant) -> ClosedRange<HostTime> {
@@ -49,12 +64,32 @@ package struct HostsTime: Sendable {
         return range.lowerBound.advanced(by: elapsed)...range.upperBound.advanced(by: elapsed)
     }
 
-    /// Returns a host's time, or the others' if they outvote it.
-    package func corrected(_ own: HostTime, at now: Instant) -> HostTime {
+    /// Returns the time in the range that is nearest to `time`.
+    package func nearest(to time: HostTime, at now: Instant) -> HostTime {
         let range = range(at: now)
-        let nearest = min(max(own, range.lowerBound), range.upperBound)
-        let error = max(own, nearest).milliseconds(since: min(own, nearest))
-        return agreement == .agreed && error >= HostClocks.tolerance ? nearest : own
+        return min(max(time, range.lowerBound), range.upperBound)
+    }
+
+    /// Whether most hosts agree, and `time` is off by so many milliseconds or more.
+    package func outvotes(_ time: HostTime, by milliseconds: UInt64, at now: Instant) -> Bool {
+        // A longer time since the comparison may be a leap of the uptime.
+        agreement == .agreed && now.milliseconds(since: readAt) < HostClocks.tolerance
+            && time.difference(from: nearest(to: time, at: now)) >= milliseconds
+    }
+
+    /// Returns this host's time, or the others' if they outvote it.
+    package func corrected(at now: Instant) -> HostTime {
+        let own = own(at: now)
+        return outvotes(own, by: HostClocks.tolerance, at: now) ? nearest(to: own, at: now) : own
+    }
+
+    /// Returns the date to which a group must change; `nil` if `date` is right, or may be. Late
+    /// reports make the other clocks seem behind, so a small error needs this host's clock too.
+    func correction(of date: HostTime, at now: Instant) -> HostTime? {
+        guard outvotes(date, by: HostClocks.precision, at: now),
+            date.difference(from: corrected(at: now)) >= HostClocks.precision
+        else { return nil }
+        return nearest(to: own(at: now), at: now)
     }
 }
 
@@ -62,13 +97,16 @@ package struct HostsTime: Sendable {
 package struct HostClocks: Sendable {
     /// Clocks that differ by fewer milliseconds agree. It is far above network delays.
     package static let tolerance: UInt64 = 2_000
-    /// A report may have been on its way for so long.
-    private static let delayMilliseconds: UInt64 = 100
+    /// A group's dates are corrected from this error on, and a host with it leads last.
+    package static let precision: UInt64 = 500
+    /// A report or a message may have been on its way for so long.
+    static let delayMilliseconds: UInt64 = 100
     /// A node that was removed, or is down, loses its vote after this time.
     private static let reportMilliseconds: UInt64 = 60_000
 
     /// The latest report of each peer.
     private var reports: [(peer: NodeID, time: HostTime, receivedAt: Instant)] = []
+    private var comparedAt = Instant.zero
 
     package init() {}
 
@@ -81,7 +119,12 @@ package struct HostClocks: Sendable {
     }
 
     /// `own` is this host's time, and `nodes` the known size of the cluster.
-    package func compare(with own: HostTime, at now: Instant, nodes: Int) -> HostsTime {
+    package mutating func compare(with own: HostTime, at now: Instant, nodes: Int) -> HostsTime {
+        // After a gap in this host's uptime, the ages of earlier reports may be wrong.
+        if now.milliseconds(since: comparedAt) >= Self.tolerance {
+            reports.removeAll { [comparedAt] in $0.receivedAt <= comparedAt }
+        }
+        comparedAt = now
         var times = [own]
         for report in reports {
             let age = now.milliseconds(since: report.receivedAt)
@@ -96,11 +139,11 @@ package struct HostClocks: Sendable {
         }
         guard isAgreed else {
             let all = times[0]...times[times.count - 1]
-            return HostsTime(times.count < majority ? .tooFew : .disputed, all, at: now)
+            return HostsTime(times.count < majority ? .tooFew : .disputed, all, own: own, at: now)
         }
         // A majority has reached the first, and a majority has not passed the second.
         let (reached, unpassed) = (times[times.count - majority], times[majority - 1])
         let latest = max(unpassed, min(own, unpassed.advanced(by: Self.delayMilliseconds)))
-        return HostsTime(.agreed, reached...latest, at: now)
+        return HostsTime(.agreed, reached...latest, own: own, at: now)
     }
 }

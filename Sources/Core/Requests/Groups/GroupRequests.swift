@@ -268,7 +268,7 @@ package final class GroupRequests {
         return nil
     }
 
-    /// Removes the next step that has its answer. `now` is the time of day, and `clock` reads
+    /// Removes the next step that has its answer. `now` is the group's time, and `clock` reads
     /// the clock of leases.
     package func next(from replica: inout Replica, now: MachineTime, clock: () -> Instant) -> (
         request: GroupRequest, verdict: Verdict
@@ -308,11 +308,16 @@ package final class GroupRequests {
             replica.withMachine { ruling = read(request.action, in: $0, now: now) }
             return (ruling, lease)
         case (.applied(let outcome), .write(_, let reply)):
-            let result = StepResult(outcome, reply: reply(outcome))
+            let offset = replica.inspect { $0.machine.dateOffset }
+            let result = StepResult(
+                outcome,
+                reply: reply(offset == .zero ? outcome : outcome.dated(by: offset))
+            )
             if case .sessionNotFound = outcome { return ((.unknownID(result, from: []), nil), nil) }
             return ((.result(result), nil), nil)
         case (.validated(let validation, let lease), .validate(let proof, let reply)):
-            return (rule(on: validation, of: proof, reply(validation, now)), lease)
+            let offset = replica.inspect { $0.machine.dateOffset }
+            return (rule(on: validation, of: proof, reply(validation, now, offset)), lease)
         case (.redirect(let leader), _): return ((.redirect(leader), nil), nil)
         default: return ((.failed(pending.answer), nil), nil)
         }
@@ -339,7 +344,7 @@ package final class GroupRequests {
         case .validate(let proof, let reply):
             let validation = machine.validate(proof, now: now)
             guard validation.followUp == .answer else { return (.again, nil) }
-            return rule(on: validation, of: proof, reply(validation, now))
+            return rule(on: validation, of: proof, reply(validation, now, machine.dateOffset))
         default: return (.result(.value(action.read(machine.keyspace, now: now))), nil)
         }
     }

@@ -2,6 +2,7 @@
 // Replicated like `Counters`, from level 4 on.
 
 import Bytes
+import Keyspace
 
 package struct Signals: Equatable, Sendable {
     package internal(set) var moved: UInt64 = 0
@@ -26,4 +27,10 @@ package struct Signals: Equatable, Sendable {
 extension StateMachine {
     /// For a restore: the old cluster's backups lack all that the new one will store.
     package mutating func forgetLastBackup() { signals.lastBackup = 0 }
+
+    /// In Unix seconds; 0 if there was none.
+    package var lastBackupDate: UInt64 {
+        let time = MachineTime.zero.advanced(by: .seconds(signals.lastBackup))
+        return time == .zero ? 0 : dateOffset.date(of: time).millisecondsSince1970 / 1_000
+    }
 }

@@ -153,6 +153,8 @@ package struct SessionInfo: Equatable, Sendable {
     /// After a refresh: when the id was issued, and how long it lasts from now.
     package var issuedAt: MachineTime?
     package var idExpiresIn = Milliseconds.zero
+    /// For the dates of the reply. A receipt does not keep it.
+    package var dateOffset = DateOffset.zero
 }
 
 /// The seed from which a session's id was derived, and the digest by which a node checks that it

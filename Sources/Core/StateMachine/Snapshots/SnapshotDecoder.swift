@@ -198,6 +198,9 @@ package struct SnapshotDecoder: Sendable {
         if clusterLevel >= .fourth {
             machine.signals = try Signals(from: &body)
             machine.applications = try ApplicationTable(from: &body)
+            if clusterLevel >= .seventh {
+                machine.keyspace.dateOffset = try DateOffset(from: &body)
+            }
             try machine.keyspace.sessionKeys.restoreHeader(from: &body)
         }
         try body.expectEnd()

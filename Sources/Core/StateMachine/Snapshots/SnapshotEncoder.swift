@@ -89,6 +89,7 @@ package struct SnapshotEncoder: Sendable {
             for word in machine.signals.words { body.writeVarint(word) }
             machine.applications.encode(into: &body)
         }
+        if machine.level >= .seventh { body.write(machine.dateOffset.word) }
         machine.keyspace.sessionKeys.encodeHeader(into: &body)
         stage = .records
     }

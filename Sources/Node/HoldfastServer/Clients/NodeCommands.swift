@@ -57,7 +57,9 @@ struct NodeCommands {
         case .command(let query): return query.reply
         case .configGet(let patterns): return settings(matching: patterns)
         case .time:
-            let now = WallClock.microseconds()
+            // Clients compute deadlines from it, so it must fit the dates of the groups.
+            let error = reactor.node.clockOffsetSeconds.load(ordering: .relaxed)
+            let now = WallClock.microseconds() - Int64(error) * 1_000_000
             return .array([.text("\(now / 1_000_000)"), .text("\(now % 1_000_000)")])
         case .cluster(let query): return reply(to: query)
         case .nonce: return .bulk(connection.login.newNonce()[...])

@@ -3,7 +3,9 @@
 //
 //     configured    from this node's configuration, so that an operator can move all nodes
 //     added         the address with which the peer became a member, which its groups store
-//     seen          the host from which the peer connects, in case the other two are outdated
+//     edited        the host that the configuration file has now, while the nodes move one by one
+//
+// It must never try the host from which a peer has connected: that may be a clone's.
 //
 // Everything else, such as a redirect, uses one address per member: the one a link has reached,
 // otherwise the configured one, otherwise the added one. A node that is in no group is looked up in
@@ -24,8 +26,8 @@ final class MemberDirectory: Sendable {
         var memberships: [Membership]
         /// The addresses at which links have reached nodes.
         var reached: [NodeID: NodeConfiguration] = [:]
-        /// The hosts from which nodes have connected.
-        var seen: [NodeID: String] = [:]
+        /// The nodes that the configuration file has now.
+        var edited: [NodeConfiguration] = []
         var announced: [NodeID: Notice.Ports] = [:]
         /// The address of each member, by id.
         var members: [NodeID: NodeConfiguration] = [:]
@@ -77,10 +79,8 @@ final class MemberDirectory: Sendable {
         }
     }
 
-    /// Notes that the node has connected from this host.
-    func recordConnection(_ id: NodeID, at host: String) {
-        state.withLockedValue { $0.seen[id] = host }
-    }
+    /// Notes the nodes that the configuration file has now.
+    func recordEdit(_ nodes: [NodeConfiguration]) { state.withLockedValue { $0.edited = nodes } }
 
     private func update(_ change: (inout State) -> Void) -> Update {
         state.withLockedValue { state in
@@ -142,13 +142,14 @@ final class MemberDirectory: Sendable {
     /// Returns all possible addresses of a node, in the order in which they are tried.
     func addresses(of id: NodeID) -> [NodeConfiguration] {
         let (member, host) = state.withLockedValue { state in
-            (state.memberships.lazy.compactMap { $0[id] }.first, state.seen[id])
+            let host = state.edited.first { $0.id == id }?.host
+            return (state.memberships.lazy.compactMap { $0[id] }.first, host)
         }
         let added = member.flatMap { NodeConfiguration(id, contact: $0.contact) }
-        var seen = configured[id] ?? added
-        if let host { seen?.host = host }
+        var edited = configured[id] ?? added
+        if let host { edited?.host = host }
         var addresses: [NodeConfiguration] = []
-        for address in [configured[id], added, seen].compactMap(\.self)
+        for address in [configured[id], added, edited].compactMap(\.self)
         where !addresses.contains(where: address.hasPeerAddress) { addresses.append(address) }
         return addresses
     }

@@ -200,7 +200,8 @@ package struct HoldfastNode: Service {
     package func run() async throws {
         // Not earlier: only now does SIGTERM stop the node in order.
         manager.ready(context.statusLine)
-        let watch = Task { [context, reactors, manager] in
+        let watch = Task { [context, reactors, manager, reloader] in
+            async let hosts: Void = reloader.watchHosts()
             async let service: Void = ServiceWatch(context, manager).run()
             async let joiners: Void = JoinerWatch(context: context, reactor: reactors[0]).run()
             async let certificates: Void = CertificateWatch(context: context).run()
@@ -209,7 +210,7 @@ package struct HoldfastNode: Service {
             async let links: Void = LinkTest(context: context).run()
             async let scrub: Void = DiskScrub(context: context, reactors: reactors).run()
             await RemovalWatch(context: context, reactors: reactors).run()
-            _ = await (service, joiners, certificates, users, history, links, scrub)
+            _ = await (hosts, service, joiners, certificates, users, history, links, scrub)
         }
         let reporter = Task { [context, reactors] in
             await EventReporter(context: context, reactors: reactors).run()
@@ -275,6 +276,7 @@ package struct HoldfastNode: Service {
             fatal(DiskWatch.fatalReason(after: timeout))
         }
         try await context.snapshots.close()
+        context.copies.store()
         try await context.disk.close()
         watchdog.cancel()
     }

@@ -33,6 +33,7 @@ final class NodeContext: Sendable {
     let members: MemberDirectory
     /// Decides which peers may connect, and records their incarnations (disk identities).
     let admissions: PeerAdmissions
+    let copies: CopyWatch
     let rise: LevelRise
     /// Tracks which nodes have agreed that the cluster is new; `nil` if the node need not wait.
     let bootstrap: BootstrapAgreement?
@@ -111,7 +112,7 @@ final class NodeContext: Sendable {
             ReactorMeter(commandCount: CommandTable.names.count)
         }
         initialHello = recovered.hello
-        admissions = recovered.admissions
+        (admissions, copies) = (recovered.admissions, recovered.copies)
         rise = recovered.rise
         bootstrap = recovered.bootstrap
         foundersChecksum = recovered.foundersChecksum
@@ -178,6 +179,7 @@ final class NodeContext: Sendable {
         )
         notice.isMemoryFull = isMemoryFull
         notice.consent = rise.schedule.consent
+        copies.check.withLockedValue { $0.report(in: &notice, rows: disk.lastRow) }
         notice.founders = foundersChecksum
         notice.leads = board.leads(for: peer)
         notice.ports = members.configuredPorts(of: id)

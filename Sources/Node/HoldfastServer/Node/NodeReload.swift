@@ -47,6 +47,21 @@ final class NodeReload: Sendable {
         try? await NIOThreadPool.singleton.runIfActive { self.reload() }
     }
 
+    /// Passes edited hosts to the links without a signal, until the task is cancelled.
+    func watchHosts() async {
+        var known: FileStatus?
+        repeat {
+            guard let file = FileStatus(options.path), file.isRegular, file != known else {
+                continue
+            }
+            known = file
+            // A reload or the next start reports an invalid file.
+            guard let new = try? options.load(), new.cluster == context.configuration.cluster
+            else { continue }
+            context.members.recordEdit(new.nodes)
+        } while (try? await Task.sleep(for: .seconds(1))) != nil
+    }
+
     /// Blocks the thread.
     func reload() {
         let isApplied = reloadConfiguration()

@@ -54,6 +54,9 @@ final class PeerHandler: ChannelInboundHandler {
 
     private let reactor: Reactor
     private let opener: Opener
+    /// The node at whose address this node has opened the connection.
+    private let dialed: NodeID?
+    private var peerProcess: UInt64?
     private var decoder: FrameDecoder
     private var buffer = ByteBuffer()
     private var state = State.awaitingHello
@@ -63,9 +66,8 @@ final class PeerHandler: ChannelInboundHandler {
     private var certifiedNode: NodeID?
     private var helloTimeout: Scheduled<Void>?
 
-    init(reactor: Reactor, openedBy opener: Opener) {
-        self.reactor = reactor
-        self.opener = opener
+    init(reactor: Reactor, openedBy opener: Opener, dialed: NodeID? = nil) {
+        (self.reactor, self.opener, self.dialed) = (reactor, opener, dialed)
         decoder = FrameDecoder(cluster: reactor.node.configuration.cluster)
     }
 
@@ -140,6 +142,11 @@ final class PeerHandler: ChannelInboundHandler {
     }
 
     private func process(_ frame: Frame, _ context: ChannelHandlerContext) {
+        if case .reply(let peer, let process) = frame, opener == .node {
+            let (copies, channel) = (reactor.node.copies, context.channel)
+            if peer == dialed { copies.opened(channel, of: peer, process: process, isLink: true) }
+            return
+        }
         guard case .open(let peer) = state else {
             guard case .hello(let hello) = frame else { return refuse(Self.helloRule, context) }
             return handleHello(hello, context)
@@ -171,13 +178,13 @@ final class PeerHandler: ChannelInboundHandler {
             else {
                 return refuse("a notice with a wrong sender, recipient or group", context)
             }
-            reactor.receivedNotice(notice)
+            reactor.receivedNotice(notice, of: peerProcess)
         case .vitals(let vitals, let from, let to):
             guard isAddressedCorrectly(peer, from: from, to: to) else {
                 return refuse("vitals with a wrong sender or recipient", context)
             }
             reactor.core.receive(vitals, from: peer)
-        case .hello: refuse(Self.helloRule, context)
+        case .hello, .reply: refuse(Self.helloRule, context)
         }
     }
 
@@ -202,14 +209,35 @@ final class PeerHandler: ChannelInboundHandler {
         }
     }
 
+    /// Names this process to the peer, and closes the connection unless it is the member's.
+    private func admitProcess(of hello: Hello, _ context: ChannelHandlerContext) -> Bool {
+        let (node, now) = (reactor.node, MonotonicClock.now())
+        if hello.level >= .latest {
+            let reply = FrameEncoder.reply(of: node.hello)
+            context.writeAndFlush(wrapOutboundOut(reply), promise: nil)
+        }
+        guard let process = hello.process else { return true }
+        let host = context.remoteAddress?.host ?? "unknown"
+        if node.copies.check.withLockedValue({ $0.admit(hello, from: host, at: now) }) {
+            node.copies.opened(context.channel, of: hello.node, process: process, isLink: false)
+            return true
+        }
+        // Until the clone is proven, this may be a restart, which deserves no warning.
+        if node.copies.check.withLockedValue({ $0.clones(at: now)[hello.node] }) != nil {
+            let reason = "it is a clone: another process answers at the node's address. Stop it"
+            refuse(reason, of: hello.node, context)
+        }
+        state = .refused
+        context.close(promise: nil)
+        return false
+    }
+
     private func open(_ hello: Hello, _ context: ChannelHandlerContext) {
-        state = .open(hello.node)
+        guard opener == .node || admitProcess(of: hello, context) else { return }
+        (state, peerProcess) = (.open(hello.node), hello.process)
         reactor.node.admissions.opened(by: hello)
         reactor.peerChanged(hello.node)
         guard case .peer = opener else { return }
-        if let host = context.remoteAddress?.host {
-            reactor.node.members.recordConnection(hello.node, at: host)
-        }
         let path = ReturnPath(to: hello.node, over: context.channel, node: reactor.node)
         reactor.node.returnPaths.opened(path)
         returnPath = path

@@ -223,7 +223,7 @@ final class PeerLink: TurnTaker {
         state = .connecting
         let link = NIOLoopBound(self, eventLoop: reactor.loop)
         reactor.node.encryption.connect(to: peer, .peers, on: reactor.loop) {
-            PeerHandler(reactor: link.value.reactor, openedBy: .node)
+            PeerHandler(reactor: link.value.reactor, openedBy: .node, dialed: link.value.id)
         }.whenComplete { result in
             switch result {
             case .success(let channel): link.value.opened(channel)
@@ -280,8 +280,9 @@ final class PeerLink: TurnTaker {
         isUnreachable = false
         reactor.peers.reached(peer)
         discardUnsent()
-        // The hello must come before everything else.
+        // The hello must come first, and the notice next: it stops a peer with outdated files.
         encoder.encode(reactor.node.hello, to: peer.id, into: &urgent)
+        sendNotice(after: 0)
         let link = NIOLoopBound(self, eventLoop: reactor.loop)
         channel.closeFuture.whenComplete { _ in link.value.disconnected() }
         flush()

@@ -39,6 +39,7 @@ final class Housekeeper {
         node.disk.continueCleaning()
         if ticks % Limits.spaceCheckTicks == 0 { watchSpace() }
         if ticks % Limits.bootstrapReminderTicks == 1 { logPendingBootstrap() }
+        if ticks % Limits.publishTicks == 0 { watchCopies(at: ticks) }
         if ticks % Limits.snapshotSweepTicks == 0 { sweepSnapshots() }
     }
 
@@ -79,6 +80,15 @@ final class Housekeeper {
         node.snapshots.sweep { group in
             reactors[directory[group].reactor].notify(group) { $0.snapshotLost() }
         }
+    }
+
+    private func watchCopies(at ticks: Int) {
+        let copies = node.copies
+        if ticks % Limits.progressTicks == 0 { node.snapshots.perform { copies.store() } }
+        guard copies.hasCopiedFiles,
+            node.board.snapshot().allSatisfy({ $0.isAbsent || $0.leader != nil && !$0.isRepairing })
+        else { return }
+        node.snapshots.perform { copies.endRepair() }
     }
 
     private func watchSpace() {

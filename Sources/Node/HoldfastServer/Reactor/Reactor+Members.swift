@@ -7,6 +7,7 @@ import HoldfastWire
 import Keyspace
 import LogStore
 import Logging
+import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
 import NodeCore
@@ -34,10 +35,12 @@ extension Reactor {
     /// Handles a peer's periodic notice. Passes the peer's time and disk state to all reactors,
     /// since only one receives the notice. Exits if the notice shows that this node has lost its
     /// disk.
-    func receivedNotice(_ notice: Notice) {
+    func receivedNotice(_ notice: Notice, of process: UInt64?) {
         let time = HostTime(millisecondsSince1970: notice.time)
         let now = MonotonicClock.now()
         node.admissions.received(notice)
+        node.copies.check.withLockedValue { $0.receive(notice, of: process, at: now) }
+        checkFiles(against: notice)
         let update = node.members.announced(notice.ports, by: notice.from)
         reactors.execute { other in
             if update == .changed { other.peers.membersChanged() }
@@ -76,6 +79,30 @@ extension Reactor {
             let level = admissions.level(of: peer)
             for case let group? in other.core.groups { group.replica.setLevel(level, of: peer) }
             other.peers.checkDeath(of: peer)
+        }
+    }
+
+    /// Starts a repair of all groups if the notice shows that this node's files are outdated. Each
+    /// reactor does so before it gets a message that follows the notice.
+    private func checkFiles(against notice: Notice) {
+        let (copies, rows, own) = (node.copies, node.disk.lastRow, node.hello.incarnation)
+        let isBehind = copies.check.withLockedValue { $0.isBehind(notice, rows: rows, own: own) }
+        guard isBehind, !core.isStopped else { return }
+        distrustLogs()
+        let steps = reactors.map { other in other.loop.submit { other.distrustLogs() } }
+        EventLoopFuture.andAllSucceed(steps, on: loop).whenSuccess { [node] in
+            node.snapshots.perform {
+                copies.beginRepair()
+                copies.store { $0.skip(past: notice.recordedProgress) }
+            }
+        }
+    }
+
+    private func distrustLogs() {
+        for case let group? in core.groups {
+            group.replica.distrustLog()
+            core.markDirty(group)
+            publish(group)
         }
     }
 

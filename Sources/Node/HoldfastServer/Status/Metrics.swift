@@ -144,7 +144,7 @@ struct Metrics {
         }
         output.gauge(
             "holdfast_clock_error_seconds",
-            "How far the host's clock, or the time in a log, is from the clocks of most hosts.",
+            "How far the host's clock, or a group's date, is from the clocks of most hosts.",
             max(
                 abs(report.clockOffsetSeconds),
                 report.clockDisputeSeconds,
@@ -350,6 +350,11 @@ struct Metrics {
             "Groups in which this node does not vote, since it has lost a part of their log.",
             report.repairing
         )
+        output.family("holdfast_clone", .gauge, "1 for each peer whose clone this node refuses.") {
+            for (peer, host) in report.clones.sorted(by: <) {
+                $0.sample(["peer": "\(peer)", "host": host], 1)
+            }
+        }
     }
 
     private mutating func write(_ statistics: ProcessStatistics) {

@@ -32,6 +32,9 @@ extension NodeContext {
         report.uptimeSeconds = uptimeSeconds
         report.uptimeMilliseconds = now.milliseconds(since: startedAt)
         report.refuses = admissions.peersWithOtherDisks.map(\.rawValue)
+        let clones = copies.check.withLockedValue { $0.clones(at: now) }
+        for (node, host) in clones { report.clones[node.rawValue] = host }
+        report.hasCopiedFiles = copies.hasCopiedFiles
         report.waitsFor = awaitedNodes.map(\.name)
         report.reload = reloadStatus.withLockedValue { $0 }
         report.isStopping = board.isStopping
@@ -69,10 +72,7 @@ extension NodeContext {
         report.clockDisputeSeconds = clockDisputeSeconds.load(ordering: .relaxed)
         report.loggedSecondsAhead = groups.reduce(0) { max($0, $1.secondsAhead) }
         report.loggedSecondsBehind = groups.reduce(0) { max($0, -$1.secondsAhead) }
-        // Its readers compare it with the clocks of their hosts.
-        if case let logged = Int(clamping: groups[0].lastBackup), logged > 0 {
-            report.lastBackup = UInt64(clamping: logged &- groups[0].secondsAhead)
-        }
+        report.lastBackup = groups[0].lastBackup
         report.lastLogoutList = lastLogoutList.load(ordering: .relaxed)
         report.imports = Set(groups.flatMap(\.imports)).sorted()
         for status in groups { report.add(status) }

@@ -36,7 +36,7 @@ struct GroupStatus: Sendable {
     var values = 0
     /// By application and database.
     var usage = Usage.zero
-    /// See `Signals.lastBackup`.
+    /// See `StateMachine.lastBackupDate`.
     var lastBackup: UInt64 = 0
     /// See `NodeReport.imports`.
     var imports: [Int] = []

@@ -14,6 +14,8 @@
 //     founders    the initial members of the node's groups (`InitialMembersFile`)
 //     founding    exists while a new cluster is bootstrapped (`BootstrapMark`)
 //     peers       the peers that the node has met (`PeersFile`)
+//     progress    how much the peers have stored (`CopyWatch`)
+//     copied      exists while the node runs on a copy of its files (`CopyWatch`)
 //     restored    the backup that the data comes from (`RestoreRecord`)
 //     upgrade     when the cluster's level rises (`LevelRise`)
 //     unfinished-restore  the files of a restore until it is complete (`StagedDirectory`)

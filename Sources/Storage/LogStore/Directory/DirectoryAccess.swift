@@ -21,7 +21,7 @@ package struct DirectoryAccess {
     /// The files that a node only reads or replaces.
     static let readNames = [
         "founders", "founding", "new-cluster", "peers", "restored", "upgrade", "max-memory",
-        "identity",
+        "progress", "copied", "identity",
     ]
 
     package init(_ path: String) { self.path = path }

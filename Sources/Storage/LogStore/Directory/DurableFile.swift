@@ -28,11 +28,16 @@ package enum DurableFile {
     /// Replaces the file durably. Throws `noSpace` if the disk is full; then the file still has its
     /// old contents.
     package static func replace(_ path: String, with bytes: [UInt8]) throws(LogStoreError) {
+        try replace(path) { _ in bytes }
+    }
+
+    /// The same, for contents that depend on the new file. `bytes` receives its temporary path.
+    package static func replace(_ path: String, bytes: (String) -> [UInt8]) throws(LogStoreError) {
         let temporary = path + ".new"
         let file = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw failure("open of \(temporary)") }
         defer { close(file) }
-        try write(bytes, to: file, temporary)
+        try write(bytes(temporary), to: file, temporary)
         guard fsync(file) == 0 else { throw failure("fsync of \(temporary)") }
         guard rename(temporary, path) == 0 else { throw failure("rename of \(temporary)") }
         try DataDirectory.sync(parentOf: path)

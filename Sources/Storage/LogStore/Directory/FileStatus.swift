@@ -1,5 +1,6 @@
 // Wraps the fields of `stat` that identify a file and show whether it has changed.
 
+import CLogStore
 import Glibc
 
 package struct FileStatus: Hashable, Sendable {
@@ -28,6 +29,10 @@ package struct FileStatus: Hashable, Sendable {
         guard fstat(descriptor, &status) == 0 else { return nil }
         self.init(status)
     }
+
+    /// Returns when a file was created; 0 if it is missing, or its file system does not record
+    /// that.
+    package static func birth(of path: String) -> UInt64 { log_store_birth(path) }
 
     private init(_ status: stat) {
         device = UInt64(status.st_dev)

@@ -58,6 +58,7 @@ package final class DiskThread: @unchecked Sendable {
     /// The durations of the writes, each with its sync.
     private let times = NIOLockedValueBox(Histogram())
     private let writes = NIOLockedValueBox((count: 0, milliseconds: 0, bytes: 0))
+    private let rows: NIOLockedValueBox<UInt64>
     /// When the latest write and the latest slice of cleaning ended.
     private var lastStore = Instant.zero
     private var lastSlice = Instant.zero
@@ -69,7 +70,7 @@ package final class DiskThread: @unchecked Sendable {
 
     package init(store: LogStore, space: DiskSpace, keys: NodeKeys, logger: Logger) {
         (self.store, lostLog) = (store, LostLogWatch(store, space.faults, logger))
-        self.space = space
+        (self.space, rows) = (space, NIOLockedValueBox(store.lastRow))
         self.keys = keys
         keys.record(journal: store.keysInUse)
         pool = NIOThreadPool(numberOfThreads: 1)
@@ -111,6 +112,9 @@ package final class DiskThread: @unchecked Sendable {
 
     package var storeTimes: Histogram { times.withLockedValue { $0 } }
 
+    /// The number of the log's last row, as of the latest durable batch.
+    package var lastRow: UInt64 { rows.withLockedValue { $0 } }
+
     /// Returns the sums of the writes since the last call.
     package func takeWrites() -> (count: Int, milliseconds: Int, bytes: Int) {
         writes.withLockedValue { exchange(&$0, with: (0, 0, 0)) }
@@ -142,6 +146,7 @@ package final class DiskThread: @unchecked Sendable {
                     let start = MonotonicClock.now()
                     try store.store(next.batches.map { (group: $0.group, batch: $0.batch) })
                     lastStore = MonotonicClock.now()
+                    rows.withLockedValue { $0 = store.lastRow }
                     report(next.batches)
                     let microseconds = lastStore.microseconds(since: start)
                     times.withLockedValue { $0.add(microseconds: microseconds) }

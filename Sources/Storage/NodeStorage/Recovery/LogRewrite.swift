@@ -46,7 +46,8 @@ struct LogRewrite {
                     ? .time : Self.rewriting(new[offset], without: skipped, at: skip.entry.index)
             }
             guard new != old.commands || old.error != nil else { continue }
-            entries[number].content = .command(EntryPayload.encode(time: old.time, new)[...])
+            let payload = EntryPayload.encode(time: old.time, dateOffset: old.dateOffset, new)
+            entries[number].content = .command(payload[...])
         }
     }
 

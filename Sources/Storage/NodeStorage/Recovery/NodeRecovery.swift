@@ -50,6 +50,7 @@ package struct RecoveredNode {
     package var keys: NodeKeys
     package var hello: Hello
     package var admissions: PeerAdmissions
+    package var copies: CopyWatch
     package var rise: LevelRise
     package var bootstrap: BootstrapAgreement?
     package var foundersChecksum: UInt32 = 0
@@ -298,11 +299,12 @@ package struct NodeRecovery {
         _ directory: String,
         _ logger: Logger
     ) throws -> RecoveredNode {
-        let hello = Hello(
+        var hello = Hello(
             of: identity,
             groupCount: configuration.groupCount,
             incarnation: contents.store.incarnation
         )
+        hello.process = .random(in: 1 ... .max)
         for group in contents.groups { reportLosses(of: group, logger) }
         // The directory is new if any group lacks its first snapshot: an interrupted first startup
         // may have created the others. A repairing group had a snapshot and lost it.
@@ -324,6 +326,8 @@ package struct NodeRecovery {
         }
         let startsTogether = try mark.startsTogether
         let isNewCluster = startsTogether != nil
+        let isRepairing = contents.groups.allSatisfy(\.hardState.isRepairing)
+        let copies = CopyWatch(directory: directory, mayHaveNewLog: isRepairing, logger)
         var replicas: [Replica] = []
         for group in contents.groups {
             if group.snapshot == nil { starting("creating the groups") }
@@ -335,6 +339,7 @@ package struct NodeRecovery {
             )
             replica.isNewCluster = isNewCluster
             replica.startsTogether = startsTogether == true && group.group.rawValue == 0
+            if copies.hasCopiedFiles { replica.distrustLog() }
             replicas.append(replica)
         }
         admissions.setJoining(replicas.allSatisfy { $0.raft.membership.members.isEmpty })
@@ -345,6 +350,7 @@ package struct NodeRecovery {
             keys: keys,
             hello: hello,
             admissions: admissions,
+            copies: copies,
             rise: LevelRise(directory: directory, isNewCluster: isNewCluster, logger),
             bootstrap: try agreement(in: directory, hello, replicas),
             foundersChecksum: foundersChecksum(in: directory),
@@ -417,8 +423,7 @@ package struct NodeRecovery {
     }
 
     /// Logs a changed address. The log contains the address with which this node became a member;
-    /// the other nodes can see a new host when this node connects, but learn new ports only from
-    /// their configurations.
+    /// the other nodes learn a new one only from their configurations.
     private func reportChangedAddress(_ replicas: [Replica], _ logger: Logger) {
         for replica in replicas {
             guard let member = replica.raft.membership[localNode.id],
@@ -551,6 +556,11 @@ package struct NodeRecovery {
             pendingTicks: configuration.timing.commitTicks
         )
         tuning.groupCount = configuration.groupCount
+        // A pause that the other nodes tolerate must cause no election.
+        tuning.gapMilliseconds = max(
+            tuning.gapMilliseconds,
+            2 * UInt64(configuration.timing.election)
+        )
         tuning.snapshotEntries = configuration.snapshot.entries
         tuning.snapshotBytes = configuration.snapshot.bytes
         // A turn may have used its own steps before such a command starts, and a write takes

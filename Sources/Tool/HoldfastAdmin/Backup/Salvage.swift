@@ -48,7 +48,10 @@ package struct Salvage {
                 groupCount: parts.count,
                 takenAt: Self.takenAt(
                     parts.map { part in
-                        (part.machine.time.millisecondsSince1970, part.machine.gauges.sessions)
+                        (
+                            part.machine.dateOffset.date(of: part.machine.time)
+                                .millisecondsSince1970, part.machine.gauges.sessions
+                        )
                     }
                 )
             )

@@ -108,6 +108,8 @@ package struct Checkup {
                 )
             } else if !node.waitsFor.isEmpty {
                 ("A new cluster needs all its nodes once. Start the missing ones", .start)
+            } else if node.cloneHost != nil || node.hasCopiedFiles {
+                ("Follow docs/operations/copies.md, and check", .tool("status"))
             } else if node.isMemoryFull {
                 ("Raise 'limits.max-memory' (docs/operations/full-memory.md), and run", .reload)
             } else if [.low, .full].contains(node.disk) {

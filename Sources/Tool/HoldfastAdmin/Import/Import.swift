@@ -22,8 +22,7 @@ package final class Import {
         package fileprivate(set) var reasons: [Result: [String: Int]] = [:]
     }
 
-    package var pattern = "*"
-    package var tls = SourceTLS()
+    package var scan = KeyScan()
     package var preference: ImportPreference?
     /// Whether the import may follow one that has ended.
     package var isAgain = false
@@ -31,7 +30,6 @@ package final class Import {
     /// Whether a run has failed midway, for a reason that may pass.
     package private(set) var canRepeat = false
     package private(set) var report = Report()
-    package var progress: ((_ label: String, _ done: Int, _ total: Int) -> Void)?
     /// Called at once: the run may fail later, and its repeat may not notice the same cause.
     package var onWarning: ((String) -> Void)?
     package var onProblem: ((Report.Result, _ key: [UInt8]) -> Void)?
@@ -41,29 +39,25 @@ package final class Import {
     private var spared = Set<[UInt8]>()
     private var outdated = 0
 
-    private typealias Key = (name: [UInt8], value: StoredKey)
-
     /// A client's writes can change a key's state three times; a lost reply and a limit add two.
     private static let rounds = 6
     /// A busy key may differ at each read.
     private static let checks = 2
 
-    package init(into cluster: KnownCluster, database: Int, application: String? = nil)
-        async throws(ProbeError)
-    {
-        target = try await ImportTarget(cluster, database: database, application: application)
-    }
+    package init(into target: ImportTarget) { self.target = target }
 
     /// Ends the import. Returns whether one was running.
     package func finish() async throws(ProbeError) -> Bool {
-        if pattern != "*", try await target.isRunning() { try await refuseOtherCopies() }
+        if let pattern = scan.pattern, try await target.isRunning() {
+            try await refuseCopies(outside: pattern)
+        }
         return try await target.end()
     }
 
     /// The end applies to all keys, and the logouts at another source would then not arrive.
-    private func refuseOtherCopies() async throws(ProbeError) {
-        let named = GlobPattern(pattern.utf8)
-        try await scanHere(matching: "*") { keys throws(ProbeError) in
+    private func refuseCopies(outside pattern: String) async throws(ProbeError) {
+        let (named, all) = (GlobPattern(pattern.utf8), KeyScan(progress: scan.progress))
+        try await all.run("keys here checked", [target.reader]) { keys throws(ProbeError) in
             let others = keys.filter { !named.matches($0) }
             guard try await target.histories(of: others).contains(where: \.isCopy) else { return }
             throw ProbeError(
@@ -75,11 +69,11 @@ package final class Import {
     }
 
     /// Deletes the copies of keys that the source has deleted, and copies all others.
-    package func copy(from url: RedisURL) async throws(ProbeError) {
+    package func copy(from url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
         let source = try await ImportSource(url, tls: tls)
         defer { if source.hasChanged || target.hasEnded { canRepeat = false } }
         // A source that refuses to be read must not use up the first import.
-        _ = try await source.page(of: 0, from: "0", matching: pattern)
+        try await source.watch(scan)
         let isRepeat = try await target.isRunning()
         if !isRepeat { try await prepareFirstRun() }
         try await target.begin(again: isAgain)
@@ -95,7 +89,7 @@ package final class Import {
             )
         }
         try await delete(missing, before, from: source)
-        try await scan(source, "keys copied") { keys throws(ProbeError) in
+        try await read(source, "keys copied") { keys throws(ProbeError) in
             // Only a survey can tell a logout from an emptied source.
             try await update(keys.filter { $0.value != .absent }, from: source)
             canRepeat = true
@@ -110,9 +104,7 @@ package final class Import {
         // Fails if a group has ended the import since its last step.
         try await target.begin(again: false)
         if outdated > 0 {
-            onWarning?(
-                "\(outdated) keys that cannot be copied have lost their old copies"
-            )
+            onWarning?("\(outdated) keys that cannot be copied have lost their old copies")
         }
         guard !spared.isEmpty else { return }
         onWarning?(
@@ -122,27 +114,31 @@ package final class Import {
         )
     }
 
-    package func compare(with url: RedisURL) async throws(ProbeError) {
+    package func compare(with url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
         let source = try await ImportSource(url, tls: tls)
-        try await scan(source, "keys compared") { all throws(ProbeError) in
+        try await source.watch(scan)
+        try await read(source, "keys compared") { all throws(ProbeError) in
             let keys = skippingLongNames(all)
-            for (key, here) in zip(keys, try await target.reader.read(keys.map(\.name))) {
-                switch (key.value, here) {
-                case (.absent, _): break
-                case (.unsupported(let reason), _): count(.skipped, key.name, reason)
-                case (_, .absent): count(.missing, key.name)
-                default:
-                    let difference = key.value.difference(from: here)
-                    count(difference == nil ? .equal : .different, key.name, difference)
+            let found = try await target.reader.compare(keys) {
+                ($1 == .absent, $0.difference(from: $1))
+            }
+            for (key, (isMissing, difference)) in zip(keys, found) {
+                switch key.value {
+                case .absent: break
+                case .unsupported(let reason): count(.skipped, key.name, reason)
+                case _ where isMissing: count(.missing, key.name)
+                default: count(difference == nil ? .equal : .different, key.name, difference)
                 }
             }
         }
-        try await scanHere(matching: pattern) { keys throws(ProbeError) in
+        try await scan.run("keys here checked", [target.reader]) { keys throws(ProbeError) in
             for key in try await source.missing(keys) { count(.extra, key) }
         }
     }
 
     private func prepareFirstRun() async throws(ProbeError) {
+        // A repeat does without this, because it must carry logouts into a full memory too.
+        try await target.reader.tryKey()
         guard !isAgain, await target.isRestored() else { return }
         try await target.beginRestored()
         // Without a rule, any restore undoes logouts, so this is no error.
@@ -173,7 +169,7 @@ package final class Import {
         async throws(ProbeError) -> (CopySurvey, Words)
     {
         var (survey, found) = (CopySurvey(), Words())
-        try await scanHere(matching: pattern) { keys throws(ProbeError) in
+        try await scan.run("keys here checked", [target.reader]) { keys throws(ProbeError) in
             let known = zip(keys, try await target.histories(of: keys)).filter {
                 $0.1.state != .own && !done.contains($0.0)
             }
@@ -242,19 +238,23 @@ package final class Import {
         for start in stride(from: 0, to: missing.count, by: KeyReader.pageSize) {
             let keys = try await source.missing(Array(missing[start...].prefix(KeyReader.pageSize)))
             try await update(keys.map { ($0, .absent) }, from: source)
-            progress?("deletions checked", start, missing.count)
+            scan.progress?("deletions checked", start, missing.count)
         }
     }
 
     /// Updates the keys, and then reads the source again. If this run was delayed, another one may
     /// have carried a logout over, which the outdated value has just undone.
-    private func update(_ keys: [Key], from source: ImportSource) async throws(ProbeError) {
-        var written = try await write(keys, from: source)
-        for _ in 0..<Self.checks {
-            let current = try await source.read(written.map(\.name))
-            let stale = zip(written, current).filter { !$1.isSame(as: $0.value) }
-            for (old, _) in stale { report.counts[old.value == .absent ? .deleted : .copied]? -= 1 }
-            written = try await write(stale.map { ($0.name, $1) }, from: source)
+    private func update(_ keys: [Key], from source: ImportSource, checks: Int = checks)
+        async throws(ProbeError)
+    {
+        let written = Dictionary(try await write(keys, from: source)) { $1 }
+        guard checks > 0 else { return }
+        try await source.read(Array(written.keys)) { current throws(ProbeError) in
+            let stale = current.filter { written[$0.name]?.isSame(as: $0.value) == false }
+            for key in stale {
+                report.counts[written[key.name] == .absent ? .deleted : .copied]? -= 1
+            }
+            try await update(stale, from: source, checks: checks - 1)
         }
     }
 
@@ -267,7 +267,7 @@ package final class Import {
         for _ in 0..<Self.rounds where !keys.isEmpty {
             let histories = try await target.histories(of: keys.map(\.name))
             let steps = try await steps(keys, histories, rules)
-            let replies = try await target.run(
+            var replies = try await target.run(
                 keys.indices.map {
                     target.commands(
                         steps[$0],
@@ -278,6 +278,8 @@ package final class Import {
                     )
                 }
             )
+            let copied = keys.indices.filter { steps[$0] == .copy && replies[$0] == .integer(1) }
+            for index in try await unconfirmed(copied, of: keys) { replies[index] = .integer(0) }
             written += keys.indices.filter {
                 replies[$0] == .integer(1)
                     && steps[$0] == (keys[$0].value == .absent ? .drop : .copy)
@@ -286,15 +288,27 @@ package final class Import {
             let noted = keys.indices.filter { steps[$0] == .note && histories[$0].isEarlier }.map {
                 keys[$0]
             }
-            for (key, here) in zip(noted, try await target.reader.read(noted.map(\.name)))
-            where !here.isSame(as: key.value) { spared.insert(key.name) }
+            let same = try await target.reader.compare(noted) { $0.isSame(as: $1) }
+            for (key, isSame) in zip(noted, same) where !isSame { spared.insert(key.name) }
             keys = keys.indices.compactMap { record(steps[$0], on: keys[$0], replies[$0]) }
             // The cluster also refuses a key whose logout another run has just carried over.
             let gone = try await source.missing(keys.map(\.name))
             keys = keys.map { gone.contains($0.name) ? ($0.name, .absent) : $0 }
         }
-        for key in keys { count(.undecided, key.name, "written by another run at the same time") }
+        for key in keys {
+            count(.undecided, key.name, "another run has written it, or it reads back wrong")
+        }
         return written
+    }
+
+    /// Reads copies back, and returns those that differ although no client has written them.
+    private func unconfirmed(_ copied: [Int], of keys: [Key]) async throws(ProbeError) -> [Int] {
+        let results = try await target.reader.compare(copied.map { keys[$0] }) {
+            $1 == .absent ? $1.ends(at: $0.deadline ?? -1) : $1.isSame(as: $0)
+        }
+        let different = zip(copied, results).filter { !$1 }.map(\.0)
+        return zip(different, try await target.histories(of: different.map { keys[$0].name }))
+            .filter { [.absent, .copy].contains($1.state) }.map(\.0)
     }
 
     private func skippingLongNames(_ keys: [Key]) -> [Key] {
@@ -308,7 +322,9 @@ package final class Import {
         async throws(ProbeError) -> [ImportRules.Step]
     {
         let written = keys.indices.filter { [.changed, .earlier].contains(histories[$0].state) }
-        let values = try await target.reader.read(written.map { keys[$0].name })
+        let values = try await target.reader.compare(written.map { keys[$0] }) {
+            (digest: $1.digest, deadline: $1.deadline)
+        }
         let here = Dictionary(uniqueKeysWithValues: zip(written, values))
         return histories.enumerated().map { index, history in
             let rules = rules(keys[index].name)
@@ -355,37 +371,17 @@ package final class Import {
         if result.isProblem { onProblem?(result, key) }
     }
 
-    private func scan(
+    private func read(
         _ source: ImportSource,
         _ label: String,
         _ body: ([Key]) async throws(ProbeError) -> Void
-    )
-        async throws(ProbeError)
-    {
-        var (position, done, total) = ("0", 0, try await source.count())
-        for shard in 0..<source.shardCount {
-            repeat {
-                let page = try await source.page(of: shard, from: position, matching: pattern)
-                try await body(zip(page.keys, page.values).map { ($0, $1) })
-                (position, done) = (page.next, done + page.keys.count)
-                progress?(label, done, max(done, total))
-            } while position != "0"
-        }
-        if done == 0 {
-            onWarning?("the source has no such keys; check its database and --match")
-        }
-    }
-
-    private func scanHere(
-        matching pattern: String,
-        _ body: (Words) async throws(ProbeError) -> Void
     ) async throws(ProbeError) {
-        var (position, done, total) = ("0", 0, try await target.reader.count())
-        repeat {
-            let (keys, next) = try await target.reader.page(from: position, matching: pattern)
-            try await body(keys)
-            (position, done) = (next, done + keys.count)
-            progress?("keys here checked", done, max(done, total))
-        } while position != "0"
+        var isEmpty = true
+        try await scan.run(label, source.readers) { keys throws(ProbeError) in
+            isEmpty = isEmpty && keys.isEmpty
+            try await source.read(keys, body)
+        }
+        try await source.verify()
+        if isEmpty { onWarning?("the source has no such keys; check its database and --match") }
     }
 }

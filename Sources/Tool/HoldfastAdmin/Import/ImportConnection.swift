@@ -95,12 +95,8 @@ struct ImportConnection: Sendable {
         }
     }
 
-    /// Returns the reply, unless it is an error.
-    @discardableResult
-    func require(_ command: Words) async throws(ProbeError) -> RESPValue {
-        let reply = try await send([command])[0]
-        if let error = reply.asError { throw refusal(error) }
-        return reply
+    private func require(_ command: Words) async throws(ProbeError) {
+        if let error = try await send([command])[0].asError { throw refusal(error) }
     }
 
     func refusal(_ error: ErrorReply) -> ProbeError {

@@ -18,8 +18,6 @@ struct Origin: Equatable {
     var database: UInt64
     /// The id of the run's connection to the key's server, which dates the copy; 0 if unknown.
     var connection: UInt64 = 0
-    /// Those of the key's server.
-    var frees = LazyFrees()
 
     var source: Source { Source(servers: servers, database: database) }
 
@@ -55,8 +53,8 @@ struct CopyNote: Equatable {
     var bytes: [UInt8] {
         let kind = origin.database << 2 | (isEarlier ? 2 : 0) | (isSet ? 1 : 0)
         let losses = UInt64(origin.flushes) << 32 | UInt64(origin.evictions)
-        let frees = UInt64(origin.frees.count) << 32 | UInt64(origin.frees.keys)
-        return [origin.servers, losses, kind, digest, origin.connection, frees].flatMap {
+        // The last word is unused.
+        return [origin.servers, losses, kind, digest, origin.connection, 0].flatMap {
             withUnsafeBytes(of: $0.bigEndian) { Array($0) }
         }
     }
@@ -78,8 +76,6 @@ extension CopyNote {
         origin.flushes = UInt32(word(1) >> 32)
         origin.evictions = UInt32(truncatingIfNeeded: word(1))
         origin.connection = word(4)
-        origin.frees.count = UInt32(word(5) >> 32)
-        origin.frees.keys = UInt32(truncatingIfNeeded: word(5))
         self.init(origin: origin, digest: word(3), isSet: word(2) & 1 == 1)
         isEarlier = word(2) & 2 != 0
     }
@@ -91,6 +87,8 @@ struct KeyHistory {
     /// The deadline at the source when the key was last read there; -1 for none.
     var deadline: Int64 = -1
     var note: CopyNote?
+    /// The date in the key's group, minus `KeyReader.now`.
+    var offset: Int64 = 0
 
     var isCopy: Bool { [.copy, .renewed, .changed].contains(state) }
     var isEarlier: Bool { state == .earlier || note?.isEarlier == true }
@@ -191,10 +189,7 @@ struct ImportRules {
     }
 
     private func isFlushed(since key: KeyHistory) -> Bool {
-        guard isVerified(key), let copied = key.note?.origin else { return false }
-        // No run renews the note of a deleted key, so the source may have had far fewer keys since.
-        return copied.flushes != origin.flushes || origin.frees.suggestFlush(since: copied.frees)
-            || !key.isCopy && origin.frees.count != copied.frees.count
+        isVerified(key) && key.note?.origin.flushes != origin.flushes
     }
 
     func isVerified(_ key: KeyHistory) -> Bool {

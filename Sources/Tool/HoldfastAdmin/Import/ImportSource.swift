@@ -1,6 +1,6 @@
 // Reads the source of an import: one server, or all masters of a Redis Cluster. After each read it
 // checks that the server is still the same, so no result comes from a source that has lost keys
-// during the run. The target of an export is reached the same way.
+// during the run. The target of an export is reached the same way, but is not watched.
 
 import ClusterStatus
 import HoldfastWire
@@ -13,8 +13,6 @@ final class ImportSource {
         let node: SourceNode?
         var connection: UInt64 = 0
         var lastReset: UInt64?
-        /// The number of keys after the previous read, if the server has no `identity`.
-        var keyCount = 0
     }
 
     private var shards: [Shard] = []
@@ -23,13 +21,11 @@ final class ImportSource {
     private let database: Int
     /// Whether a server has failed the check after a read.
     private(set) var hasChanged = false
+    private var isWatched = false
 
     var isReplica: Bool { shards.contains(where: \.server.isReplica) }
     var isHoldfast: Bool { shards.contains(where: \.server.isHoldfast) }
-    var evictions: UInt64 { shards.reduce(0) { $0 &+ $1.server.evictions } }
-    var shardCount: Int { shards.count }
-    /// The latest clock of the servers and of this host.
-    var milliseconds: Int64 { shards.map(\.server.milliseconds).reduce(KeyReader.now, max) }
+    var readers: [KeyReader] { shards.map(\.reader) }
     var origin: Origin { Origin(shards.map(\.server), database: database) }
 
     init(_ url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
@@ -41,22 +37,41 @@ final class ImportSource {
         } else {
             shards = [Shard(reader: first, server: server, node: nil)]
         }
+    }
+
+    /// Tries to read a key of each server. From then on each read is checked.
+    func watch(_ scan: KeyScan) async throws(ProbeError) {
         for index in shards.indices {
             let id = try await shards[index].reader.nextConnectionID()
             shards[index].connection = id
             shards[index].lastReset = shards[index].server.lastReset(before: id)
-            try await verify(index)
+        }
+        isWatched = true
+        try await verify()
+        try await scan.run("source tried", readers, isTrial: true) { keys throws(ProbeError) in
+            try await read(Array(keys.prefix(1))) { _ in }
+        }
+    }
+
+    /// Tries a key at each server. `prefix` puts it among the keys that the user may write.
+    func tryKeys(after prefix: ArraySlice<UInt8>) async throws(ProbeError) {
+        let names = (0..<32 * shards.count).map { _ in Array(prefix) + KeyReader.trialName }
+        for (shard, names) in Dictionary(grouping: names, by: owner) {
+            try await shards[shard].reader.tryKey(names[0])
         }
     }
 
     /// Returns the rules for each key, as of the latest read.
     func rules(preferring preference: ImportPreference?) -> ([UInt8]) -> ImportRules {
-        let common = ImportRules(origin: origin, milliseconds: milliseconds, preference: preference)
+        let common = ImportRules(
+            origin: origin,
+            milliseconds: KeyReader.now,
+            preference: preference
+        )
         return { [self] key in
             var rules = common
             let shard = shards[owner(of: key)]
             (rules.origin.connection, rules.lastReset) = (shard.connection, shard.lastReset)
-            rules.origin.frees = shard.server.frees
             return rules
         }
     }
@@ -81,7 +96,7 @@ final class ImportSource {
     }
 
     private func describe(_ reader: KeyReader) async throws(ProbeError) -> SourceServer {
-        SourceServer(try await reader.send(SourceServer.requests), database: database)
+        SourceServer(try await reader.send(SourceServer.requests))
     }
 
     private static func masters(_ reader: KeyReader) async throws(ProbeError) -> [SourceNode] {
@@ -102,11 +117,8 @@ final class ImportSource {
 
     private func verify(_ index: Int) async throws(ProbeError) {
         let (reader, old) = (shards[index].reader, shards[index].server)
-        let new = try await describe(reader)
-        // Without INFO, only this shows a flush.
-        let keyCount = new.identity == nil && new.problem == nil ? try await reader.count() : 0
-        hasChanged =
-            new.problem != nil || !new.continues(old) || 2 * keyCount < shards[index].keyCount
+        let new = isWatched ? try await describe(reader) : old
+        hasChanged = new.problem != nil || !new.continues(old)
         if let problem = new.problem { throw ProbeError("\(reader.name) \(problem)") }
         guard !hasChanged else {
             throw ProbeError(
@@ -115,53 +127,34 @@ final class ImportSource {
                     + "still has its keys"
             )
         }
-        (shards[index].server, shards[index].keyCount) = (new, keyCount)
+        shards[index].server = new
         guard let node = shards[index].node else { return }
         guard try await Self.masters(reader).contains(node) else { throw Self.unsettled }
     }
 
-    func count() async throws(ProbeError) -> Int {
-        var count = 0
-        for shard in shards { count += try await shard.reader.count() }
-        return count
+    /// Checks all servers, as after a scan, which ends early at a flush.
+    func verify() async throws(ProbeError) {
+        for index in shards.indices { try await verify(index) }
     }
 
-    func page(of shard: Int, from cursor: String, matching pattern: String) async throws(ProbeError)
-        -> (keys: Words, values: [StoredKey], next: String)
-    {
-        let (keys, next) = try await names(of: shard, from: cursor, matching: pattern)
-        let values = try await shards[shard].reader.read(keys)
-        try await verify(shard)
-        return (keys, values, next)
+    func write(_ keys: [Key]) async throws(ProbeError) {
+        for (shard, keys) in Dictionary(grouping: keys, by: { owner(of: $0.name) }) {
+            try await shards[shard].reader.write(keys)
+        }
     }
 
-    func names(of shard: Int, from cursor: String, matching pattern: String)
-        async throws(ProbeError) -> (keys: Words, next: String)
-    {
-        let page = try await shards[shard].reader.page(from: cursor, matching: pattern)
-        return (page.keys.filter { owner(of: $0) == shard }, page.next)
-    }
-
-    /// Runs the commands for each key at its master. Fails at any error, also in a transaction.
-    func write(_ steps: [(key: [UInt8], commands: [Words])]) async throws(ProbeError) {
-        for (shard, steps) in Dictionary(grouping: steps, by: { owner(of: $0.key) }) {
-            let reader = shards[shard].reader
-            for reply in try await reader.send(steps.flatMap { $0.commands }) {
-                let parts = if case .array(let parts) = reply { parts } else { [reply] }
-                if let error = parts.compactMap(\.asError).first { throw reader.refusal(error) }
+    /// See `KeyReader.read`.
+    func read(
+        _ keys: Words,
+        wants: (_ name: [UInt8], _ type: String) -> Bool = { _, _ in true },
+        _ body: ([Key]) async throws(ProbeError) -> Void
+    ) async throws(ProbeError) {
+        for (shard, keys) in Dictionary(grouping: keys, by: owner) {
+            try await shards[shard].reader.read(keys, wants: wants) { batch throws(ProbeError) in
+                try await verify(shard)
+                try await body(batch)
             }
-            try await verify(shard)
         }
-    }
-
-    func read(_ keys: Words) async throws(ProbeError) -> [StoredKey] {
-        var values = keys.map { _ in StoredKey.absent }
-        for (shard, indices) in Dictionary(grouping: keys.indices, by: { owner(of: keys[$0]) }) {
-            let found = try await shards[shard].reader.read(indices.map { keys[$0] })
-            for (index, value) in zip(indices, found) { values[index] = value }
-            try await verify(shard)
-        }
-        return values
     }
 
     /// Returns those of the keys that the source does not have.

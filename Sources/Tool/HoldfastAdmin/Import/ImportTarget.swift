@@ -2,51 +2,42 @@
 // need be at another node.
 
 import ClusterConfig
-import ClusterStatus
+package import ClusterStatus
 import HoldfastWire
 import Keyspace
 
-final class ImportTarget {
-    private(set) var reader: KeyReader
+package final class ImportTarget {
+    let reader: KeyReader
     /// Whether a step was refused because the import has ended.
     private(set) var hasEnded = false
-    private let cluster: KnownCluster
+    let cluster: KnownCluster
+    let application: String?
     let database: Int
-    private let application: String?
 
     /// With a majority, one of these attempts comes after any election.
     private static let attempts = 5
 
-    init(_ cluster: KnownCluster, database: Int, application: String?) async throws(ProbeError) {
-        (self.cluster, self.database, self.application) = (cluster, database, application)
-        reader = try await Self.connect(cluster, database, application, first: 0)
-    }
-
-    private static func connect(
-        _ cluster: KnownCluster,
-        _ database: Int,
-        _ application: String?,
-        first: Int
-    )
-        async throws(ProbeError) -> KeyReader
+    package init(_ cluster: KnownCluster, database: Int, application: String?)
+        async throws(ProbeError)
     {
-        var problems: [String] = []
-        for step in cluster.nodes.indices {
-            let node = cluster.nodes[(first + step) % cluster.nodes.count]
-            do {
-                return try await KeyReader { () async throws(ProbeError) in
-                    try await ImportConnection(
+        (self.cluster, self.database, self.application) = (cluster, database, application)
+        reader = try await KeyReader(attempts: Self.attempts) { first throws(ProbeError) in
+            var problems: [String] = []
+            for step in cluster.nodes.indices {
+                let node = cluster.nodes[(first + step) % cluster.nodes.count]
+                do throws(ProbeError) {
+                    return try await ImportConnection(
                         to: node,
                         of: cluster,
                         database: database,
                         application: application
                     )
+                } catch {
+                    problems.append(error.description)
                 }
-            } catch {
-                problems.append(error.description)
             }
+            throw ProbeError(problems.joined(separator: "; "))
         }
-        throw ProbeError(problems.joined(separator: "; "))
     }
 
     func begin(again: Bool) async throws(ProbeError) {
@@ -56,7 +47,7 @@ final class ImportTarget {
 
     func isRunning() async throws(ProbeError) -> Bool {
         // No key is ever dropped in this state.
-        guard let error = try await send([words("IMPORT.DROP probe own")])[0].asError else {
+        guard let error = try await reader.send([words("IMPORT.DROP probe own")])[0].asError else {
             return true
         }
         guard error == .importEnded else { throw refusal(error) }
@@ -78,15 +69,36 @@ final class ImportTarget {
     }
 
     func histories(of keys: Words) async throws(ProbeError) -> [KeyHistory] {
-        try await send(keys.map { words("IMPORT.STATE", [$0]) }).map {
-            reply throws(ProbeError) in
+        let replies = try await reader.send(keys.map { words("IMPORT.STATE", [$0]) })
+        return try zip(replies, await offsets(of: keys)).map { reply, offset throws(ProbeError) in
             guard case .array(let items) = reply, items.count == 3,
                 case .status(let name) = items[0],
-                let state = ImportState(rawValue: name), case .integer(let deadline) = items[1],
+                let state = ImportState(rawValue: name), case .integer(let date) = items[1],
                 case .bulk(let note) = items[2]
             else { throw refusal(reply.asError ?? .syntax) }
-            return KeyHistory(state: state, deadline: deadline, note: CopyNote(note))
+            let end = date < 0 ? -1 : max(0, min(date, 1 << 62) - offset)
+            return KeyHistory(state: state, deadline: end, note: CopyNote(note), offset: offset)
         }
+    }
+
+    /// Returns each key's `KeyHistory.offset`. A script has the time of its key's group, by which
+    /// the key expires; TIME alone has that of one host.
+    private func offsets(of keys: Words) async throws(ProbeError) -> [Int64] {
+        let count = cluster.groupCount
+        let groups = keys.map { HashSlot.group(of: HashSlot.of($0), groupCount: count) }
+        let samples = Dictionary(zip(groups, keys)) { first, _ in first }
+        let script = Array("local t = redis.call('TIME') return t[1] * 1000 + t[2] / 1000".utf8)
+        let requests = samples.values.map { words("EVAL_RO", [script] + words("1", [$0])) }
+        // The time before the request, so that no deadline is early.
+        let (start, replies) = try await KeyReader.promptly { _ throws(ProbeError) in
+            (KeyReader.now, try await reader.send(requests))
+        }
+        var offsets: [Int: Int64] = [:]
+        for (group, reply) in zip(samples.keys, replies) {
+            guard case .integer(let time) = reply else { throw refusal(reply.asError ?? .syntax) }
+            offsets[group] = time - start
+        }
+        return groups.compactMap { offsets[$0] }
     }
 
     /// Returns the commands of a step on a key.
@@ -99,9 +111,10 @@ final class ImportTarget {
     ) -> [Words] {
         if step == .drop { return [words("IMPORT.DROP", [key] + words(history.state.rawValue))] }
         guard step == .copy || step == .note,
-            case .present(let type, let items, let deadline) = value,
+            case .present(let type, let items, let end) = value,
             let digest = value.digest
         else { return [] }
+        let deadline = end < 0 ? -1 : max(0, end + history.offset)
         var note = CopyNote(origin: origin, digest: digest, isSet: ["set", "list"].contains(type))
         note.isEarlier = step == .note && history.isEarlier
         let receipt = words(history.state.rawValue, [note.bytes])
@@ -140,17 +153,17 @@ final class ImportTarget {
     func run(_ steps: [[Words]]) async throws(ProbeError) -> [RESPValue] {
         var replies = [RESPValue](repeating: .integer(1), count: steps.count)
         let small = steps.indices.filter { steps[$0].count == 1 }
-        for (index, reply) in zip(small, try await send(small.map { steps[$0][0] })) {
+        for (index, reply) in zip(small, try await reader.send(small.map { steps[$0][0] })) {
             replies[index] = reply
         }
         // One at a time, so that the last part cannot follow one that has failed.
         for index in steps.indices where steps[index].count > 1 {
             for part in steps[index] where replies[index] == .integer(1) {
-                replies[index] = try await send([part])[0]
+                replies[index] = try await reader.send([part])[0]
             }
             guard replies[index] != .integer(1) else { continue }
             // Frees the earlier parts, which may have filled the memory.
-            _ = try await send([words("IMPORT.DROP", [steps[index][0][1]] + words("own"))])
+            _ = try await reader.send([words("IMPORT.DROP", [steps[index][0][1]] + words("own"))])
         }
         for error in replies.compactMap(\.asError)
         where error == .importEnded || error.code != "ERR" {
@@ -181,30 +194,8 @@ final class ImportTarget {
 
     @discardableResult
     private func require(_ command: Words) async throws(ProbeError) -> RESPValue {
-        let reply = try await send([command])[0]
+        let reply = try await reader.send([command])[0]
         if let error = reply.asError { throw refusal(error) }
         return reply
-    }
-
-    /// Returns the result of some requests, if need be from another node. The last attempt's result
-    /// counts even if it is not `isFinal`.
-    func retrying<Value>(
-        until isFinal: (Value) -> Bool = { _ in true },
-        _ body: (KeyReader) async throws(ProbeError) -> Value
-    ) async throws(ProbeError) -> Value {
-        for attempt in 1..<Self.attempts {
-            if let value = try? await body(reader), isFinal(value) { return value }
-            reader = try await Self.connect(cluster, database, application, first: attempt)
-        }
-        return try await body(reader)
-    }
-
-    private func send(_ commands: [Words]) async throws(ProbeError) -> [RESPValue] {
-        func isServed(_ replies: [RESPValue]) -> Bool {
-            !replies.contains { ["UNAVAILABLE", "OVERLOADED"].contains($0.asError?.code) }
-        }
-        return try await retrying(until: isServed) { reader throws(ProbeError) in
-            try await reader.send(commands)
-        }
     }
 }

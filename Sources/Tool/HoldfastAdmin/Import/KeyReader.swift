@@ -1,10 +1,13 @@
-// Reads keys with their values and deadlines from a server, with commands that only read and do not
-// block it.
+// Reads keys with their values and deadlines from a server, with commands that do not block it, and
+// writes them. Deadlines are on this process' own clock, `KeyReader.now`.
+//
+// It must never send or read a date: any of the clocks may be wrong.
 
 import ClusterStatus
 import HoldfastWire
 import Keyspace
-import NodeBasics
+
+typealias Key = (name: [UInt8], value: StoredKey)
 
 /// What a server has under a key.
 enum StoredKey: Equatable {
@@ -25,6 +28,8 @@ enum StoredKey: Equatable {
         }
     }
 
+    var type: String? { if case .present(let type, _, _) = self { type } else { nil } }
+    var items: [[UInt8]: [UInt8]]? { if case .present(_, let all, _) = self { all } else { nil } }
     var deadline: Int64? { if case .present(_, _, let end) = self { end } else { nil } }
 
     func isSame(as other: StoredKey) -> Bool { self == other || difference(from: other) == nil }
@@ -34,6 +39,12 @@ enum StoredKey: Equatable {
             case .present(type, items, let otherEnd) = other
         else { return "value" }
         return (end &- otherEnd).magnitude <= ImportReceipt.toleranceMilliseconds ? nil : "deadline"
+    }
+
+    /// Whether a key that was stored until `end` has this deadline, or has expired if it is absent.
+    func ends(at end: Int64) -> Bool {
+        let tolerance = Int64(ImportReceipt.toleranceMilliseconds)
+        return deadline.map { abs($0 - end) <= tolerance } ?? (0...KeyReader.now + tolerance ~= end)
     }
 
     /// Returns why the cluster has refused this value. Its advice to split one field cannot help.
@@ -70,26 +81,36 @@ extension StoredKey {
 
 final class KeyReader {
     private var connection: ImportConnection
-    private let connect: () async throws(ProbeError) -> ImportConnection
+    private let connect: (_ attempt: Int) async throws(ProbeError) -> ImportConnection
+    private let attempts: Int
     private var hasFieldDeadlines = false
 
-    /// Keys per page. Their values are in memory together.
+    /// Names per page.
     static let pageSize = 200
+    /// The size of the values that are in memory together, unless a single one is larger.
+    private static let batchBytes = 4 * 1_024 * 1_024
     private static let fieldsPerRequest = 1_000
+    /// A slower exchange of times is repeated. Three such delays are within the tolerance.
+    private static let promptMilliseconds: Int64 = 500
+    private static let timings = 3
+    private static let start = ContinuousClock.now
 
+    static var trialName: [UInt8] { Array("holdfast-trial-\(UInt32.random(in: 0...(.max)))".utf8) }
     var name: String { connection.name }
 
-    static var now: Int64 { WallClock.microseconds() / 1_000 }
+    /// Milliseconds that no change of a host's clock affects. They are positive for the past too.
+    static var now: Int64 { 1 << 40 + Int64(start.duration(to: .now) / .milliseconds(1)) }
 
-    init(_ connect: @escaping () async throws(ProbeError) -> ImportConnection)
+    /// With several `attempts`, every command must be safe to repeat.
+    init(attempts: Int = 1, _ connect: @escaping (Int) async throws(ProbeError) -> ImportConnection)
         async throws(ProbeError)
     {
-        connection = try await connect()
-        self.connect = connect
+        connection = try await connect(0)
+        (self.connect, self.attempts) = (connect, attempts)
     }
 
     convenience init(source url: RedisURL, tls: SourceTLS) async throws(ProbeError) {
-        try await self.init { () async throws(ProbeError) in
+        try await self.init { _ async throws(ProbeError) in
             try await ImportConnection(to: url, tls: tls)
         }
         // A server that has the command refuses its lack of arguments instead.
@@ -100,14 +121,36 @@ final class KeyReader {
 
     func refusal(_ error: ErrorReply) -> ProbeError { connection.refusal(error) }
 
-    /// Returns one reply for each command. After an oversized reply it connects again.
-    func send(_ commands: [Words]) async throws(ProbeError) -> [RESPValue] {
+    /// Returns one reply for each command, if need be from another node. After an oversized reply
+    /// it connects again.
+    func send(_ commands: [Words], attempt: Int = 1) async throws(ProbeError) -> [RESPValue] {
         var replies: [RESPValue] = []
-        while replies.count < commands.count {
-            replies += try await connection.send(Array(commands[replies.count...]))
-            if replies.last == RESPConnection.oversized { connection = try await connect() }
+        do {
+            while replies.count < commands.count {
+                replies += try await connection.send(Array(commands[replies.count...]))
+                if replies.last == RESPConnection.oversized { connection = try await connect(0) }
+            }
+            let isServed = !replies.contains {
+                ["UNAVAILABLE", "OVERLOADED"].contains($0.asError?.code)
+            }
+            if isServed || attempt == attempts { return replies }
+        } catch {
+            if attempt == attempts { throw error }
         }
-        return replies
+        connection.close()
+        connection = try await connect(attempt)
+        return try await send(commands, attempt: attempt + 1)
+    }
+
+    /// Runs a request that depends on the time, and again if it was slow.
+    static func promptly<Value>(_ request: (_ isRepeat: Bool) async throws(ProbeError) -> Value)
+        async throws(ProbeError) -> Value
+    {
+        var last = (start: now, value: try await request(false))
+        for _ in 1..<timings where now - last.start > promptMilliseconds {
+            last = (now, try await request(true))
+        }
+        return last.value
     }
 
     /// Opens another connection, and returns its id; 0 if the server reports none.
@@ -128,17 +171,8 @@ final class KeyReader {
         return zip(keys, replies).filter { $0.1 == .status("none") }.map(\.0)
     }
 
-    func page(from cursor: String, matching pattern: String) async throws(ProbeError) -> (
-        keys: Words, next: String
-    ) {
-        let reply = try await connection.require(
-            words("SCAN \(cursor) COUNT \(Self.pageSize) MATCH", [Array(pattern.utf8)])
-        )
-        return try Self.page(in: reply)
-    }
-
-    private static func page(in reply: RESPValue) throws(ProbeError) -> (keys: Words, next: String)
-    {
+    fileprivate func page(in reply: RESPValue) throws(ProbeError) -> (keys: Words, next: String) {
+        if let error = reply.asError { throw refusal(error) }
         guard case .array(let page) = reply, page.count == 2, case .bulk(let next) = page[0],
             case .array(let items) = page[1],
             let cursor = UInt64(String(decoding: next, as: UTF8.self))
@@ -149,40 +183,65 @@ final class KeyReader {
         )
     }
 
-    func count() async throws(ProbeError) -> Int {
-        if case .integer(let count) = try await connection.send([words("DBSIZE")])[0] {
-            Int(UInt32(clamping: count))
-        } else {
-            0
+    /// Passes the keys to `body` in batches. Those that `wants` rejects are passed without items.
+    func read(
+        _ keys: Words,
+        wants: (_ name: [UInt8], _ type: String) -> Bool = { _, _ in true },
+        _ body: ([Key]) async throws(ProbeError) -> Void
+    ) async throws(ProbeError) {
+        var done = 0
+        while done < keys.count {
+            var values = try await batch(of: Array(keys[done...]), wants)[...]
+            // A key that has changed its type gets a second read, as the first of the next batch.
+            values = values.prefix(values.dropFirst().firstIndex(of: .replaced) ?? values.count)
+            try await body(zip(keys[done...], values).map { ($0, $1) })
+            done += values.count
         }
     }
 
-    func read(_ keys: Words) async throws(ProbeError) -> [StoredKey] {
+    /// Reads the keys of these names, and returns the result of `compare` for each.
+    func compare<Value>(_ keys: [Key], _ compare: (_ given: StoredKey, _ here: StoredKey) -> Value)
+        async throws(ProbeError) -> [Value]
+    {
+        var results: [Value] = []
+        try await read(keys.map(\.name)) { batch in
+            for key in batch { results.append(compare(keys[results.count].value, key.value)) }
+        }
+        return results
+    }
+
+    /// Reads as many of the keys as fit in a batch, and at least the first.
+    private func batch(of keys: Words, _ wants: ([UInt8], String) -> Bool) async throws(ProbeError)
+        -> [StoredKey]
+    {
+        let requests = keys.flatMap { key in
+            ["TYPE", "STRLEN", "PTTL"].map { words($0, [key]) }
+                + [words("MEMORY USAGE", [key] + words("samples \(Self.fieldsPerRequest)"))]
+        }
+        let facts = try await Self.promptly { _ throws(ProbeError) in try await send(requests) }
+        // After the reply, so that no deadline is early.
         let now = Self.now
-        let facts = try await send(
-            keys.flatMap { key in
-                ["TYPE", "STRLEN", "PEXPIRETIME", "PTTL"].map { words($0, [key]) }
-            }
-        )
-        var found = [StoredKey](repeating: .absent, count: keys.count)
+        var (found, bytes) = ([StoredKey](), 0)
         var wanted: [(index: Int, type: String, deadline: Int64)] = []
-        for index in keys.indices {
-            let (length, end, left) = (
-                facts[4 * index + 1], facts[4 * index + 2], facts[4 * index + 3]
-            )
+        for index in keys.indices where bytes < Self.batchBytes {
+            let (length, left) = (facts[4 * index + 1].size, facts[4 * index + 2])
             guard case .status(let type) = facts[4 * index], case .integer(let ttl) = left else {
                 throw connection.refusal(facts[4 * index].asError ?? left.asError ?? .syntax)
             }
-            guard type != "none", ttl != -2 else { continue }
-            if case .integer(let bytes) = length, bytes > KeyspaceLimits.valueBytes {
-                found[index] = .oversized
-            } else if !["string", "hash", "set", "list"].contains(type) {
-                found[index] = .unsupported("the type \(type)")
-            } else if case .integer(let deadline) = end, deadline != -2 {
-                wanted.append((index, type, deadline))
+            // The limit leaves room for the clock of any server.
+            let deadline = ttl < 0 ? -1 : now + min(ttl, 1 << 62 - now)
+            if type == "none" || ttl == -2 {
+                found.append(.absent)
+            } else if length ?? 0 > KeyspaceLimits.valueBytes {
+                found.append(.oversized)
+            } else if Self.writes[type] == nil {
+                found.append(.unsupported("the type \(type)"))
             } else {
-                // Before Redis 7 there is only the time that is left.
-                wanted.append((index, type, ttl < 0 ? -1 : now &+ ttl))
+                found.append(.present(type: type, items: [:], deadline: deadline))
+                guard wants(keys[index], type) else { continue }
+                wanted.append((index, type, deadline))
+                // A server may refuse MEMORY USAGE.
+                bytes += length ?? facts[4 * index + 3].size ?? Self.batchBytes / 16
             }
         }
         let firsts = try await send(
@@ -249,7 +308,7 @@ final class KeyReader {
             if type == "list", case .array(let elements) = reply {
                 return StoredKey(list: elements, deadline: deadline)
             }
-            let (page, next) = try Self.page(in: reply)
+            let (page, next) = try self.page(in: reply)
             guard page.allSatisfy({ $0.count <= KeyspaceLimits.valueBytes }) else {
                 return .oversized
             }
@@ -266,6 +325,70 @@ final class KeyReader {
                     ? .absent : .present(type: type, items: items, deadline: deadline)
             }
             reply = try await send([Self.request(type, key, from: next)])[0]
+        }
+    }
+
+    // MARK: Writing
+
+    private static let writes = ["string": "SET", "hash": "HSET", "set": "SADD", "list": "RPUSH"]
+
+    /// Stores or deletes each key in a transaction, so that none is ever without its deadline.
+    func write(_ keys: [Key]) async throws(ProbeError) {
+        try await Self.promptly { isRepeat throws(ProbeError) in
+            let commands = keys.flatMap { name, value -> [Words] in
+                guard case .present(let type, let items, let end) = value else {
+                    return isRepeat ? [] : [words("DEL", [name])]
+                }
+                let expiry = end < 0 ? [] : [words("PEXPIRE", [name] + words("\(end - Self.now)"))]
+                guard !isRepeat, let write = Self.writes[type] else { return expiry }
+                return [words("MULTI")] + (type == "string" ? [] : [words("DEL", [name])])
+                    + ImportTarget.parts(of: items, type).map { words(write, [name] + $0) }
+                    + expiry + [words("EXEC")]
+            }
+            for reply in try await send(commands) {
+                let parts = if case .array(let parts) = reply { parts } else { [reply] }
+                if let error = parts.compactMap(\.asError).first { throw refusal(error) }
+            }
+        }
+    }
+
+    /// Writes a key as each type, reads it back, and deletes it.
+    func tryKey(_ name: [UInt8] = trialName) async throws(ProbeError) {
+        for type in Self.writes.keys.sorted() {
+            let items = [StoredKey.position(0): ["hash", "list"].contains(type) ? name : []]
+            let value = StoredKey.present(type: type, items: items, deadline: Self.now + 60_000)
+            try await write([(name, value)])
+            guard try await compare([(name, value)], { $0.digest == $1.digest }) == [true] else {
+                throw ProbeError("\(self.name) has lost or changed a trial key; check its memory")
+            }
+        }
+        try await write([(name, .absent)])
+    }
+}
+
+/// Lists the keys that a command is about.
+package struct KeyScan {
+    package var pattern: String?
+    package var progress: ((_ label: String, _ done: Int, _ total: Int) -> Void)?
+
+    /// Passes each page of names to `body`. A trial leaves each server after its first match.
+    func run(
+        _ label: String,
+        _ readers: [KeyReader],
+        isTrial: Bool = false,
+        _ body: (Words) async throws(ProbeError) -> Void
+    ) async throws(ProbeError) {
+        var (done, total, glob) = (0, 0, Array((pattern ?? "*").utf8))
+        for reader in readers { total += try await reader.send([words("DBSIZE")])[0].size ?? 0 }
+        for reader in readers {
+            var page = (keys: Words(), next: "0")
+            repeat {
+                let request = words("SCAN \(page.next) COUNT \(KeyReader.pageSize) MATCH", [glob])
+                page = try reader.page(in: await reader.send([request])[0])
+                try await body(page.keys)
+                done += page.keys.count
+                progress?(label, done, max(done, total))
+            } while page.next != "0" && (page.keys.isEmpty || !isTrial)
         }
     }
 }

@@ -8,13 +8,11 @@ struct SourceServer {
     private(set) var identity: String?
     private(set) var flushes: UInt64 = 0
     private(set) var evictions: UInt64 = 0
-    private(set) var frees = LazyFrees()
+    private var keys = 0
     private var connections: UInt64 = 0
     private var commands: UInt64 = 0
     /// Whether CONFIG RESETSTAT may have cleared these counts at some time.
     private var canBeReset = false
-    /// The server's clock; 0 if it does not report one.
-    private(set) var milliseconds: Int64 = 0
     private(set) var isCluster = false
     private(set) var isReplica = false
     private(set) var isHoldfast = false
@@ -22,34 +20,30 @@ struct SourceServer {
     private(set) var problem: String?
 
     /// HELLO needs no permission, unlike INFO. Before Redis 7, INFO takes only one section.
-    static let requests = [words("HELLO 2"), words("INFO"), words("INFO commandstats")]
+    static let requests = ["HELLO 2", "INFO", "INFO commandstats", "DBSIZE"].map { words($0) }
+    /// Half of a smaller database may be logged out between two reads.
+    private static let manyKeys = 20
     /// By default a master sends something every ten seconds.
     private static let silentSecondsMax = 15
 
-    init(_ replies: [RESPValue], database: Int) {
+    init(_ replies: [RESPValue]) {
         var hello: [String] = []
         if case .array(let items)? = replies.first { hello = items.map { $0.bulkText ?? "" } }
         let info = InfoReply(replies.compactMap(\.bulkText).joined(separator: "\n"))
-        func field(_ name: Substring, of line: String) -> UInt64 {
-            InfoReply.fields((info[line] ?? "")[...])[name].flatMap { UInt64($0) } ?? 0
-        }
-        func calls(_ name: String) -> UInt64 { field("calls", of: "cmdstat_\(name)") }
-        let version = SourceNode.parts(of: info["redis_version"] ?? "", ".").compactMap { Int($0) }
-        if !version.lexicographicallyPrecedes([7, 4]) {
-            let count = info.number("lazyfree_pending_objects") &+ info.number("lazyfreed_objects")
-            frees.count = UInt32(truncatingIfNeeded: count)
-            frees.keys = UInt32(clamping: field("keys", of: "db\(database)"))
+        func calls(_ name: String) -> UInt64 {
+            InfoReply.fields((info["cmdstat_\(name)"] ?? "")[...])["calls"].flatMap { UInt64($0) }
+                ?? 0
         }
         isReplica = ["slave", "replica"].contains(info["role"]) || hello.contains("replica")
         isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
         isHoldfast = info["holdfast_version"] != nil
+        keys = replies.last?.size ?? 0
         flushes = calls("flushall") &+ calls("flushdb")
         evictions = UInt64(clamping: info.number("evicted_keys"))
         connections = UInt64(clamping: info.number("total_connections_received"))
         commands = UInt64(clamping: info.number("total_commands_processed"))
         // Before Redis 7, all subcommands share one line.
         canBeReset = calls("config|resetstat") > 0 || calls("config") > 0
-        milliseconds = Int64(info.number("server_time_usec") / 1_000)
         // A server keeps its run id when it loads a master's data, also if it is promoted later.
         let history = info["master_replid"] ?? ""
         identity = info["run_id"].map { "\($0) \(history) \(calls("swapdb"))" }
@@ -66,10 +60,11 @@ struct SourceServer {
         }
     }
 
-    /// Whether the server was neither replaced, flushed nor reset since `old`, a moment ago.
+    /// Whether the server was neither replaced, emptied nor reset since `old`, a moment ago. INFO
+    /// alone shows no flush: it counts those of all databases, and from Redis 7.4 on counts late.
     func continues(_ old: SourceServer) -> Bool {
-        identity == old.identity && flushes == old.flushes && connections >= old.connections
-            && commands >= old.commands && !frees.suggestFlush(since: old.frees)
+        identity == old.identity && connections >= old.connections && commands >= old.commands
+            && (2 * keys >= old.keys || old.keys < Self.manyKeys && flushes == old.flushes)
     }
 
     /// Returns an upper bound for the id of the last connection before CONFIG RESETSTAT; `nil` if
@@ -88,21 +83,6 @@ struct SourceServer {
         }
         guard case .integer(let id)? = value else { return nil }
         return UInt64(exactly: id)
-    }
-}
-
-/// The objects that a server frees in the background. From 7.4 on, Redis counts a flush only after
-/// it has freed the keys, and never if the client has left by then; but this count rises at once.
-struct LazyFrees: Equatable {
-    /// Wraps around.
-    var count: UInt32 = 0
-    /// The size of the database at that time.
-    var keys: UInt32 = 0
-
-    /// A flush adds one for each key, and UNLINK only for a large value.
-    func suggestFlush(since old: LazyFrees) -> Bool {
-        // Signed, because INFO can miss an object between its two counts.
-        Int32(bitPattern: count &- old.count) > old.keys / 2
     }
 }
 
@@ -159,7 +139,7 @@ struct SourceNode: Equatable {
         return owners.contains(-1) || nodes.contains(where: \.isMovingSlots) ? nil : owners
     }
 
-    fileprivate static func parts(of text: String, _ separator: Unicode.Scalar) -> [String] {
+    private static func parts(of text: String, _ separator: Unicode.Scalar) -> [String] {
         text.utf8.split(separator: UInt8(ascii: separator), omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }
     }
@@ -168,5 +148,9 @@ struct SourceNode: Equatable {
 extension RESPValue {
     var bulkText: String? {
         if case .bulk(let text) = self { String(decoding: text, as: UTF8.self) } else { nil }
+    }
+
+    var size: Int? {
+        if case .integer(let size) = self { Int(UInt32(clamping: size)) } else { nil }
     }
 }

@@ -14,7 +14,7 @@ package struct SourceTLS: Sendable {
     /// What messages and options call the server.
     let side: String
 
-    package init(side: String = "source") { self.side = side }
+    package init(side: String) { self.side = side }
 
     func context() throws(TLSProblem) -> NIOSSLContext {
         var tls = TLSConfiguration.makeClientConfiguration()

@@ -11,7 +11,8 @@ import UnixSignals
 
 extension ImportPreference: ExpressibleByArgument {}
 
-struct ImportCommand: AsyncParsableCommand {
+struct ImportCommand: RedisCopyCommand {
+    static let side = "source"
     static let configuration = CommandConfiguration(
         commandName: "import",
         abstract: "Copies the keys of a Redis server, with their deadlines.",
@@ -28,38 +29,10 @@ struct ImportCommand: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
-
     @Argument(help: "redis://[USER@]HOST[:PORT][/DATABASE], or rediss:// for TLS.")
     var source: String?
 
-    @Option(name: .customLong("app"), help: "For operators: the application that has the database.")
-    var application: String?
-
-    /// The parser's own error would quote a second URL with its password.
-    @Argument(help: .private)
-    var surplus: [String] = []
-
-    @Option(
-        help: "A file with the source's password.",
-        completion: .file()
-    )
-    var sourcePasswordFile: String?
-
-    @Option(
-        help: "A PEM file with the source's certificate authority (default: the system's).",
-        completion: .file()
-    )
-    var sourceCa: String?
-
-    @Option(help: "A PEM file with the client certificate for the source.", completion: .file())
-    var sourceCert: String?
-
-    @Option(help: "A PEM file with its private key (default: the same file).", completion: .file())
-    var sourceKey: String?
-
-    @Option(help: "The DNS name in the source's certificate (default: the host of each server).")
-    var sourceName: String?
+    @OptionGroup var options: RedisOptions<Self>
 
     @Flag(help: "Continues with a source that has restarted, failed over or moved.")
     var newSource = false
@@ -73,12 +46,6 @@ struct ImportCommand: AsyncParsableCommand {
     )
     var list: String?
 
-    @Option(help: "The cluster's database, 0 to 15 (default: that of the source).")
-    var database: Int?
-
-    @Option(help: "Only the keys that match this pattern.")
-    var match = "*"
-
     @Flag(help: "Changes nothing, and reports the keys that differ.")
     var compare = false
 
@@ -90,38 +57,10 @@ struct ImportCommand: AsyncParsableCommand {
     )
     var again = false
 
-    @Flag(help: "Print one JSON object instead of text.")
-    var json = false
-
-    private var url: RedisURL? { source.flatMap(RedisURL.init) }
-    private var number: Int { database ?? url?.database ?? 0 }
-
     func validate() throws {
-        guard url != nil || source == nil && finish else {
-            throw ValidationError(
-                "the source must be redis://[USER@]HOST[:PORT][/DATABASE], or the same "
-                    + "with rediss://"
-            )
-        }
-        guard url?.showsPassword(besideFile: sourcePasswordFile != nil) != true else {
-            throw ValidationError(passwordInURL(option: "--source-password-file"))
-        }
+        _ = try options.check(source ?? (finish ? nil : ""))
         guard [compare, finish, again].count(where: \.self) <= 1 else {
             throw ValidationError("--compare, --finish and --again cannot be combined")
-        }
-        guard 0...15 ~= number else {
-            throw ValidationError(
-                "the cluster has the databases 0 to 15; choose one with --database"
-            )
-        }
-        guard surplus.isEmpty else {
-            throw ValidationError("name only one source, and put the pattern of --match in quotes")
-        }
-        guard (sourceCa ?? sourceCert ?? sourceName) == nil || url?.usesTLS == true else {
-            throw ValidationError("--source-ca, --source-cert and --source-name need rediss://")
-        }
-        guard sourceKey == nil || sourceCert != nil else {
-            throw ValidationError("--source-key needs --source-cert")
         }
         guard !(compare || finish) || prefer == nil && !newSource else {
             throw ValidationError("--prefer and --new-source do not apply to --compare or --finish")
@@ -129,19 +68,18 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        var url = url
-        if let sourcePasswordFile { url?.use(password: readPassword(sourcePasswordFile)) }
-        let known = await cluster.discover()
-        let chosen = await cluster.application(application, in: known)
+        let (url, number) = try options.read(source)
         let signalHandler = await exitAtSignal(saying: "interrupted; run the command again")
         defer { signalHandler.cancel() }
         var bar = ProgressBar()
         let report: Import.Report
         var canRepeat = false
         do throws(ProbeError) {
-            let run = try await Import(into: known, database: number, application: chosen)
-            configure(run)
-            run.progress = { label, done, total in bar.show(label, done, of: total) }
+            let run = Import(into: try await options.connect(to: number))
+            (run.preference, run.isAgain, run.acceptsNewSource) = (prefer, again, newSource)
+            if let file = list.map(KeyList.init) { run.onProblem = { file.add($0.rawValue, $1) } }
+            run.scan.pattern = options.match
+            run.scan.progress = { label, done, total in bar.show(label, done, of: total) }
             run.onWarning = { text in
                 bar.clear()
                 reportError("warning: \(text)")
@@ -155,14 +93,14 @@ struct ImportCommand: AsyncParsableCommand {
                 }
                 return printOutput(
                     ["finished": .flag(true)],
-                    if: json,
+                    if: options.json,
                     else: "the import into database \(number) has ended"
                 )
             }
             if compare {
-                try await run.compare(with: url)
+                try await run.compare(with: url, tls: options.tls)
             } else {
-                try await run.copy(from: url)
+                try await run.copy(from: url, tls: options.tls)
             }
             report = run.report
         } catch {
@@ -172,14 +110,6 @@ struct ImportCommand: AsyncParsableCommand {
         bar.clear()
         show(report)
         if report.counts.keys.contains(where: \.isProblem) { throw CommandFailure.negative }
-    }
-
-    private func configure(_ run: Import) {
-        run.pattern = match
-        (run.preference, run.isAgain, run.acceptsNewSource) = (prefer, again, newSource)
-        (run.tls.authority, run.tls.name) = (sourceCa, sourceName)
-        (run.tls.certificate, run.tls.key) = (sourceCert, sourceKey)
-        if let names = list.map(KeyList.init) { run.onProblem = { names.add($0.rawValue, $1) } }
     }
 
     private func show(_ report: Import.Report) {
@@ -199,7 +129,7 @@ struct ImportCommand: AsyncParsableCommand {
                 ),
                 (.skipped, "cannot be copied"), (.undecided, "are undecided, and were left alone"),
             ]
-        guard !json else {
+        guard !options.json else {
             let members = results.map { ($0.0.rawValue, JSON.number(report.counts[$0.0] ?? 0)) }
             return printOutput(json: .object(members))
         }
@@ -222,33 +152,12 @@ struct ImportCommand: AsyncParsableCommand {
     }
 }
 
-extension ClusterOptions {
-    /// Returns the application whose keys are meant. The cluster's keys replace the login of
-    /// `$HOLDFAST_USER`, but not its application.
-    func application(_ chosen: String?, in known: KnownCluster) async -> String? {
-        guard chosen == nil, login.user == nil, let name = login.name,
-            known.encryption.login.hasKeys
-        else { return chosen }
-        do {
-            return try await Users(of: known).list().first { $0.name == name }?.application
-        } catch {
-            fail(.unavailable("cannot find the application of '\(name)': \(error)"))
-        }
-    }
-}
-
 /// Ends the process with a message at SIGINT or SIGTERM, until the task is cancelled.
 func exitAtSignal(saying text: String) async -> Task<Void, Never> {
     let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
     return Task {
         for await signal in signals {
-            reportError(text)
-            _exit(128 + signal.rawValue)
+            _exit(CommandFailure(text, code: 128 + signal.rawValue).report())
         }
     }
-}
-
-func passwordInURL(option: String) -> String {
-    "every user of this machine can read a password in the URL, in the list of processes. Leave "
-        + "only the user's name there, and pass \(option) FILE"
 }

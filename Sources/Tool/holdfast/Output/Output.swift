@@ -31,7 +31,7 @@ func printOutput(_ json: JSON, if isJSON: Bool, else line: String) {
 func clearScreen() { _ = writeOutput("\u{1b}[H\u{1b}[2J") }
 
 /// Writes to standard output without buffering. Returns 0, or the `errno` of the failure.
-private func writeOutput(_ text: String) -> CInt {
+func writeOutput(_ text: String) -> CInt {
     // Otherwise a closed pipe would kill the process.
     signal(SIGPIPE, SIG_IGN)
     return writeAll(Array(text.utf8)[...], to: STDOUT_FILENO)

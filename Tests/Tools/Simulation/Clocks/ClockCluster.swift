@@ -1,6 +1,8 @@
-// Gives some hosts of a simulated cluster wrong, stepping and drifting clocks, restarts, pauses and
-// cuts off its nodes in any order, and lets a `TimeChecker` judge the log. Writes have quiet
-// spells. In the end all clocks are right, and the group's time must approach them.
+// Gives some hosts of a simulated cluster wrong, stepping, leaping and drifting clocks, and sets
+// all clocks at once. Restarts, pauses and cuts off its nodes in any order, and lets a
+// `TimeChecker` judge the log. Writes have quiet spells. Of six hosts only three have the group, as
+// with `replicas`. Whenever most clocks have agreed for a few seconds, the group's dates must
+// follow.
 
 import Keyspace
 import NodeCore
@@ -17,6 +19,11 @@ final class ClockCluster: BareCluster {
     private let trace: ((String) -> Void)?
     private let wrong: [NodeID]
     private let areMostRight: Bool
+    private let voterCount: Int
+    /// The error of the clocks that are not `wrong`, in milliseconds.
+    private var commonError = 0
+    /// The ranges of `TimeChecker.Interval.clockErrors`, each with its true time.
+    private var clockErrors: [(time: Int, range: ClosedRange<Int>)] = []
     private let driftPermille: Int
     private var checker: TimeChecker
     private var pausedUntil: [NodeID: Int] = [:]
@@ -25,27 +32,31 @@ final class ClockCluster: BareCluster {
     /// The true time at which each entry was proposed.
     private var proposed: [LogPosition: Int] = [:]
     private var checked = LogPosition.origin
-    private var logged = 0
+    private var logged = MachineTime.zero
     /// The terms whose leaders could not have learned the time.
     private var startTerms: [Term] = []
+    private var ledTerms: [Term] = []
 
     init(seed: UInt64, trace: ((String) -> Void)? = nil) {
         self.trace = trace
         var random = Stream(seed: seed, .wrongClocks)
-        let count = random.pick([3, 3, 5])
+        let count = random.pick([3, 3, 5, 6])
+        voterCount = count == 6 ? 3 : count
         areMostRight = random.chance(permille: 800)
         driftPermille = random.pick([0, 0, 0, 1, 100])
-        let first = random.below(count)
-        wrong = (0..<(areMostRight ? count / 2 : count)).map {
-            NodeID(UInt64((first + $0) % count + 1))
+        let (first, voters) = (random.below(count), voterCount)
+        wrong = (0..<(areMostRight ? voters / 2 : voters)).map {
+            NodeID(UInt64((first + $0) % voters + 1))
         }
         checker = TimeChecker(areMostRight: areMostRight, driftPermille: driftPermille)
         super.init(nodeCount: count, random: random)
         clocks = ids.map { NodeClock(start: $0.rawValue << 40, driftPPM: 0, wallOffset: 0) }
         if self.random.chance(permille: 300) { disturbClocks() }
+        if self.random.chance(permille: 300) { setAllClocks(within: 0) }
         nodes = ids.map { ClockNode($0, [PlainDisk()], in: self) }
     }
 
+    override var voters: [NodeID] { Array(ids.prefix(voterCount)) }
     var nanoseconds: UInt64 { UInt64(now) * Time.millisecond }
 
     /// Returns the reason for a failure.
@@ -64,25 +75,22 @@ final class ClockCluster: BareCluster {
     private func log(_ text: @autoclosure () -> String) { trace?("\(now) ms: \(text())") }
 
     private func heal() {
+        // Clocks that are being set must have settled, and paused nodes have got their messages.
+        advance(to: max(now + 3_000, pausedUntil.values.max() ?? 0))
         for index in clocks.indices {
             clocks[index].restart(at: nanoseconds)
             clocks[index].setSpeed(driftPPM: 0, at: nanoseconds)
             clocks[index].wallOffset = 0
         }
-        (pausedUntil, cutUntil) = ([:], [:])
+        (cutUntil, commonError, lastEmergency) = ([:], 0, now)
         for id in ids { start(id) }
         advance(to: now + 12_000)
-        let before = checker.last
-        advance(to: now + 4_000)
-        guard let before, let last = checker.last, last.time > before.time else {
+        guard let last = checker.last, last.trueTime > now - 4_000 else {
             return fail("the group does not serve")
         }
-        let elapsed = last.time - before.time
-        let expected =
-            before.offset > 0
-            ? max(0, before.offset - elapsed / 16)
-            : max(Int(HostClocks.tolerance), -before.offset - elapsed)
-        if abs(last.offset) > expected + 120 { fail("the time stays wrong by \(last.offset) ms") }
+        if abs(last.dateError) > Int(HostClocks.precision) + TimeChecker.slack {
+            fail("the dates stay wrong by \(last.dateError) ms")
+        }
     }
 
     // MARK: Faults
@@ -90,11 +98,13 @@ final class ClockCluster: BareCluster {
     private func injectFault() {
         let id = random.chance(permille: 500) ? leader(of: 0)?.id ?? ids[0] : random.pick(ids)
         let duration = random.pick([100, 700, 3_000, 9_000, 20_000])
-        switch random.below(12) {
+        switch random.below(15) {
         case 0...2: disturbClocks()
         case 3...5: stop(id, for: duration)
         case 6:
             for id in ids { stop(id, for: random.pick([1_000, 1_500, 4_000, 15_000])) }
+        case 12, 13: setAllClocks(within: random.pick([0, 300, 2_500]))
+        case 14: leap(random.pick(wrong))
         case 7:
             log("\(id.rawValue) is cut off for \(duration) ms")
             cutUntil[id] = now + duration
@@ -112,7 +122,7 @@ final class ClockCluster: BareCluster {
             checker.stopped += duration
         default:
             guard let leader = leader(of: 0) else { return }
-            let target = random.pick(ids)
+            let target = random.pick(voters)
             leader.after(0) {
                 leader.groups[0].replica.transferLeadership(to: target)
                 leader.core.markDirty(leader.groups[0])
@@ -129,9 +139,36 @@ final class ClockCluster: BareCluster {
             }
             let drift = Int64(driftPermille) * random.pick([-1_000, 0, 1_000])
             log("the clock of \(id.rawValue) is \(offset) ms ahead, and drifts by \(drift) ppm")
-            clocks[Int(id.rawValue) - 1].wallOffset = offset * Int64(Time.millisecond)
+            clocks[Int(id.rawValue) - 1].wallOffset =
+                (offset + Int64(commonError)) * Int64(Time.millisecond)
             clocks[Int(id.rawValue) - 1].setSpeed(driftPPM: drift, at: nanoseconds)
         }
+    }
+
+    /// As a time service does on each host, or a boot with a hardware clock in local time.
+    private func setAllClocks(within spread: Int) {
+        let new =
+            commonError != 0 ? 0 : random.pick([700, 3_000, 3_600_000]) * random.pick([-1, 1])
+        let step = Int64(new - commonError) * Int64(Time.millisecond)
+        log("all clocks are set to be \(new) ms ahead")
+        (commonError, lastEmergency) = (new, max(lastEmergency, now + spread))
+        counts[.clockCorrections] += 1
+        for index in clocks.indices {
+            after(random.between(0...spread)) { self.clocks[index].wallOffset += step }
+        }
+    }
+
+    /// As after a faulty migration of a virtual machine: its time of day and its uptime both leap.
+    private func leap(_ id: NodeID) {
+        guard pause(of: id) == 0 else { return }
+        let (index, length) = (
+            Int(id.rawValue) - 1, random.pick([3_000, 55_000, 3_600_000]) as UInt64
+        )
+        log("the clocks of \(id.rawValue) leap by \(length) ms")
+        let reading = clocks[index].instant(at: nanoseconds).rawValue + length * Time.millisecond
+        clocks[index].reboot(at: nanoseconds, to: reading)
+        clocks[index].wallOffset += Int64(length * Time.millisecond)
+        counts[.uptimeLeaps] += 1
     }
 
     private func stop(_ id: NodeID, for duration: Int) {
@@ -166,9 +203,18 @@ final class ClockCluster: BareCluster {
 
     private func watch() {
         after(50, watch)
-        let right = ids.filter { !areMostRight || !wrong.contains($0) }
-        let present = right.count { node($0).isUp && pause(of: $0) == 0 && !isCut($0) }
-        if present <= ids.count / 2 { lastEmergency = max(lastEmergency, now) }
+        // A time service that changes the speed changes both clocks.
+        for index in clocks.indices { clocks[index].wallOffset += 50 * clocks[index].driftPPM }
+        let errors = clocks.map { Int($0.wallOffset / Int64(Time.millisecond)) }
+        let right = ids.filter { !wrong.contains($0) }.map { errors[Int($0.rawValue) - 1] }
+        clockErrors.append((now, (errors.min() ?? 0)...(right.max() ?? errors.max() ?? 0)))
+        let present = ids.filter {
+            node($0).isUp && pause(of: $0) == 0 && !isCut($0) && !wrong.contains($0)
+        }
+        if present.count <= ids.count / 2 || present.count(where: voters.contains) <= voterCount / 2
+        {
+            lastEmergency = max(lastEmergency, now)
+        }
     }
 
     /// Called after the first turn of each leader. `knownTerm` is that of `ClockNode`.
@@ -176,6 +222,7 @@ final class ClockCluster: BareCluster {
         let isStart = knownTerm.map { $0 < checked.term } ?? true
         counts[isStart ? .clockStarts : .clockHandovers] += 1
         log("\(id.rawValue) leads term \(term.rawValue)")
+        ledTerms.append(term)
         if isStart { startTerms.append(term) }
     }
 
@@ -190,22 +237,41 @@ final class ClockCluster: BareCluster {
         for entry in replica.raft.log.slice(after: checked.index, through: replica.applied) {
             guard case .command(let payload) = entry.content, let time = proposed[entry.position]
             else { continue }
-            check(EntryPayload.decode(payload).time, of: entry.position, proposedAt: time)
+            check(EntryPayload.decode(payload), of: entry.position, proposedAt: time)
         }
     }
 
-    private func check(_ stamp: MachineTime, of position: LogPosition, proposedAt time: Int) {
-        logged = max(logged, Int(stamp.millisecondsSince1970))
+    private func check(_ entry: DecodedEntry, of position: LogPosition, proposedAt time: Int) {
+        logged = max(logged, entry.time)
         let trueTime = NodeClock.correctTime(at: UInt64(time) * Time.millisecond)
-        let violation = checker.check(
-            offset: logged - Int(trueTime.millisecondsSince1970),
-            at: time,
-            isStart: startTerms.contains { $0 > checked.term && $0 <= position.term },
-            // The next reports of the clocks end it.
-            hadEmergency: lastEmergency + 6_000 >= checker.last?.time ?? 0
+        func error(_ time: MachineTime) -> Int {
+            Int(time.millisecondsSince1970) - Int(trueTime.millisecondsSince1970)
+        }
+        let stamp = TimeChecker.Stamp(
+            trueTime: time,
+            error: error(logged),
+            dateError: error(entry.dateOffset.date(of: logged))
         )
-        log("the entry of \(time) ms is \(checker.last?.offset ?? 0) ms ahead")
-        if let violation { fail(violation) }
+        let since = checker.last?.trueTime ?? 0
+        // The report of a node that has fallen silent counts for a minute.
+        let ranges = clockErrors.filter { $0.time >= since - 61_000 }.map(\.range)
+        let (lowest, highest) = (ranges.map(\.lowerBound).min(), ranges.map(\.upperBound).max())
+        func isNew(_ term: Term) -> Bool { term > checked.term && term <= position.term }
+        let isStart = startTerms.contains(where: isNew)
+        let interval = TimeChecker.Interval(
+            isStart: isStart,
+            handovers: ledTerms.count(where: isNew),
+            // The next reports of the clocks end it. Every start follows one.
+            hadEmergency: isStart ? checker.stopped > 0 : lastEmergency + 2_000 >= since,
+            clockErrors: (lowest ?? 0)...(highest ?? 0)
+        )
+        log("the entry of \(time) ms is \(stamp.error) ms ahead, and its date \(stamp.dateError)")
+        if let violation = checker.check(stamp, after: interval) { fail(violation) }
+        // A leader whose own clock is a little wrong tolerates the same error of the dates.
+        let errorMax = Int(HostClocks.tolerance + HostClocks.precision) + TimeChecker.slack
+        if lastEmergency + 3_000 < time, abs(stamp.dateError - commonError) > errorMax {
+            fail("the dates are wrong by \(stamp.dateError - commonError) ms")
+        }
         counts[.judgedTimes] += 1
         checked = position
     }

@@ -26,15 +26,16 @@ final class ClockNode: BareNode {
 
     override func tickLinks() { for peer in core.peers { report(to: peer.id) } }
 
-    /// A report is due on each new connection, and every five seconds.
+    /// A report is due on each new connection, and every second.
     private func report(to peer: NodeID) {
         let process = (cluster.node(peer) as? ClockNode)?.startedAt ?? 0
         guard cluster.delay(from: self, to: peer) != nil else { return reported[peer] = nil }
-        if let last = reported[peer], last.process == process, view.ticks < last.tick + 100 {
+        if let last = reported[peer], last.process == process, view.ticks < last.tick + 20 {
             return
         }
         reported[peer] = (process, view.ticks)
         cluster.send(from: self, to: peer) { [id, timeOfDay] in
+            $0.core.peer(id)?.markAlive(at: $0.view.ticks)
             $0.core.receive(timeOfDay, from: id, at: $0.now)
         }
     }

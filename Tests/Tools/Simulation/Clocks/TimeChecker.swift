@@ -1,80 +1,75 @@
 // Judges a group's logged times by true time. Every session, key, lock, mark and grace period ends
 // when the logged time has advanced by its duration, so it compares all pairs of entries:
 //
-//     always                            at most double speed
-//     outside an emergency              at least 7/8 of the real speed
-//     while most clocks are right       never faster than the hosts' clocks run, unless it is more
-//                                       than the tolerance behind
-//     if also there is no emergency     it does not leave the right time
-//     when all nodes had lost the time  it may step, but not beyond the right time
+//     always                    never faster than the hosts' clocks run, however they are set
+//     outside an emergency      at least 7/8 of the real speed, and all of it under one leader
+//     after all lost the time   it steps to a date between the earliest clock and that of most
 //
-// An "emergency" is a time in which the nodes with right clocks are no majority. If the
-// leader's clocks have stood still, the time that it has lost may be made up at once. So may
-// what a slow leader loses while its successor hears nothing.
-//
-// An open fault: in seed 35255358783531, two of five clocks are 1.5 s ahead, and the time steps
-// forward by a second, which ends timeouts early. Add it to failed-seeds.txt when that is mended.
+// An "emergency" is a time in which the nodes that agree are no majority. If the leader's clocks
+// have stood still, the time that it has lost may be made up at once. So may what a slow leader
+// loses while its successor hears nothing.
 
 import Replica
 
 struct TimeChecker {
-    private static let tolerance = Int(HostClocks.tolerance)
+    /// An entry. Its errors are milliseconds ahead of true time.
+    struct Stamp {
+        let trueTime: Int
+        let error: Int
+        let dateError: Int
+    }
+
+    /// What has happened since the last entry.
+    struct Interval {
+        var isStart: Bool
+        var handovers: Int
+        var hadEmergency: Bool
+        /// From the error of the earliest clock to that of most.
+        var clockErrors: ClosedRange<Int>
+    }
+
     /// For the delays of messages, in milliseconds.
-    private static let slack = 120
+    static let slack = 120
 
     private let areMostRight: Bool
-    /// The worst drift of a monotonic clock, and the thousandth by which the time is adjusted.
+    /// The worst drift of a monotonic clock.
     private let permille: Int
-    /// The true time of the last entry, and by how much its logged time was ahead.
-    private(set) var last: (time: Int, offset: Int)?
-    /// A higher offset would end something early, in thousandths of a millisecond.
-    private var offsetMax = 0
-    /// The offsets that are allowed until the next emergency.
-    private var band = 0...0
+    private(set) var last: Stamp?
+    /// A higher error would end something early, in thousandths of a millisecond.
+    private var errorMax = 0
     /// For how long clocks have stood still since the last entry.
     var stopped = 0
     private var lost = 0
 
     init(areMostRight: Bool, driftPermille: Int) {
-        (self.areMostRight, permille) = (areMostRight, driftPermille + 1)
+        (self.areMostRight, permille) = (areMostRight, driftPermille)
     }
 
-    mutating func recordSilence(of duration: Int) { lost += duration * (permille - 1) / 1_000 }
+    mutating func recordSilence(of duration: Int) { lost += duration * permille / 1_000 }
 
-    /// Returns the violation. `isStart` and `hadEmergency` refer to the time since the last entry.
-    mutating func check(offset: Int, at time: Int, isStart: Bool, hadEmergency: Bool) -> String? {
-        defer { (last, stopped) = ((time, offset), 0) }
-        // A fast leader overrates its peers' reports, which are up to five seconds old.
-        let allowed = 1_000 * max(offset, 5 * permille - Self.tolerance)
-        let previous = band
-        let own = min(offset, -Self.tolerance)...max(offset, 0)
-        // Far ahead, the time runs too little slower to outweigh a fast host.
-        let isFree = hadEmergency || isStart || previous.upperBound > 1_000 && permille > 60
-        band = isFree ? own : own.clamped(to: previous)
-        guard let last, !isStart else {
-            offsetMax = allowed
-            let drift = (time - (last?.time ?? 0)) * permille / 1_000
-            guard areMostRight, offset > max(0, last?.offset ?? 0) + drift + Self.slack else {
-                return nil
+    /// Returns the violation.
+    mutating func check(_ stamp: Stamp, after interval: Interval) -> String? {
+        defer { (last, stopped) = (stamp, 0) }
+        let previous = last ?? Stamp(trueTime: 0, error: 0, dateError: 0)
+        let (elapsed, gain) = (stamp.trueTime - previous.trueTime, stamp.error - previous.error)
+        let margin = elapsed * permille / 1_000 + Self.slack
+        guard last != nil, !interval.isStart else {
+            errorMax = 1_000 * stamp.error
+            let dateError = previous.dateError + gain
+            let lossMax = margin + (interval.handovers > 1 ? elapsed / 8 : 0)
+            if dateError < interval.clockErrors.lowerBound - lossMax, !interval.hadEmergency {
+                return "the time starts \(-dateError) ms behind"
             }
-            return "the time starts \(offset) ms ahead"
+            let isEarly = gain > margin && dateError > interval.clockErrors.upperBound + margin
+            return areMostRight && isEarly ? "the time starts \(dateError) ms ahead" : nil
         }
-        let (elapsed, gain) = (time - last.time, offset - last.offset)
-        let error = elapsed * permille / 1_000 + Self.slack
         lost += min(stopped, max(0, -gain))
-        if gain > elapsed + 2 * error + lost { return "the time jumps by \(gain) ms" }
-        if !hadEmergency, -gain > elapsed / 8 + error { return "the time loses \(-gain) ms" }
-        guard areMostRight else { return nil }
-        offsetMax += elapsed * permille
-        if allowed > offsetMax + 1_000 * (Self.slack + lost) {
-            return "timeouts end \((allowed - offsetMax) / 1_000) ms early"
-        }
-        offsetMax = min(offsetMax, allowed)
-        // A host drifts unnoticed between two reports, and counts its own clock a little.
-        let margin = 5 * permille + 100 + Self.slack
-        guard !isFree,
-            offset > previous.upperBound + margin || offset < previous.lowerBound - margin
-        else { return nil }
-        return "the time is wrong by \(offset) ms"
+        let lossMax = margin + (interval.handovers > 0 ? elapsed / 8 : 0)
+        if !interval.hadEmergency, -gain > lossMax { return "the time loses \(-gain) ms" }
+        // A new leader allows a tenth of a second for the delays of messages.
+        errorMax += elapsed * permille + interval.handovers * 100_000
+        let early = stamp.error - errorMax / 1_000
+        errorMax = min(errorMax, 1_000 * stamp.error)
+        return areMostRight && early > Self.slack + lost ? "timeouts end \(early) ms early" : nil
     }
 }

@@ -76,7 +76,10 @@ final class ClusterNode: SimulatedReactor {
             entries: disk.entries,
             startedAt: Instant(cluster.now)
         )
-        var tuning = Tuning(parkingTicks: Cluster.parkingTicks, pendingTicks: Cluster.parkingTicks)
+        var tuning = Tuning(
+            parkingTicks: Cluster.parkingTicks,
+            pendingTicks: 2 * Cluster.parkingTicks
+        )
         tuning.useBatchTicks = cluster.random.pick([2, 8, 20])
         return Replica(group: GroupID(UInt16(number)), raft: raft, machine: machine, tuning: tuning)
     }

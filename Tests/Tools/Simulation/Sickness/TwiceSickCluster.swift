@@ -60,6 +60,10 @@ final class TwiceSickCluster: SickMachines {
         if !judgement.hasSymptom, judgement.badLinks.isEmpty { fail("\(name) is not named") }
         guard now >= other.time.upperBound + Self.grace else { return }
         if leaders.contains(where: { $0?.id == episode.sick }) { fail("\(name) leads") }
+        // The previous terms must be from after the grace too.
+        guard now - 500 >= max(episode.time.lowerBound, other.time.upperBound) + Self.grace else {
+            return
+        }
         // The end of the other's probation moves groups to it.
         for (leader, term) in zip(leaders, termsBefore)
         where leader?.term != term && now < other.time.upperBound + 25_000 {

@@ -231,8 +231,8 @@ package struct RunResult: Sendable {
     package var nodes: Int
 }
 
-/// Runs a seed: first a `Cluster`, then a `Simulator`, and last `SickMachines`, a `FullCluster` or
-/// a `ClockCluster`. Calls `trace` with one line for each event.
+/// Runs a seed: first a `Cluster`, then a `Simulator`, and last `SickMachines`, a `FullCluster`,
+/// a `CopyCluster` or a `ClockCluster`. Calls `trace` with one line for each event.
 package func simulate(
     _ options: Options,
     onlyRequests: Bool = false,
@@ -246,6 +246,11 @@ package func simulate(
         result.failure =
             options.seed.isMultiple(of: 8)
             ? SickCluster(seed: options.seed).run() : TwiceSickCluster(seed: options.seed).run()
+    }
+    if result.failure == nil, options.seed % 4 == 1 {
+        let copies = CopyCluster(seed: options.seed)
+        result.failure = copies.run()
+        result.counts.add(copies.counts)
     }
     if result.failure == nil, options.seed % 4 == 2 {
         let full = FullCluster(seed: options.seed)

@@ -229,6 +229,13 @@ groups:
         annotations:
           summary: "the list of logouts of {{ $labels.job }} is not current, so a restore would revive sessions"
 
+      - alert: HoldfastClone
+        expr: max by (job, peer, host) (holdfast_clone) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "a clone of node {{ $labels.peer }} runs at {{ $labels.host }}: stop it"
+
       - alert: HoldfastReplicaRepairs
         expr: holdfast_groups_repairing > 0
         for: 15m
