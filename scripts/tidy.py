@@ -23,13 +23,14 @@ FUNCTION_LINES_MAX = 70
 PLATFORM = {"Darwin", "FoundationEssentials", "Glibc", "Musl", "Synchronization"}
 # Apple's platforms have no FoundationEssentials, and Hummingbird's interface uses HTTPTypes.
 # A startup loads snapshots on the threads of Dispatch, which Swift's concurrency links in any case.
-# Lookups of names block such threads too.
+# Lookups of names, and the syncs of a followed backup, block such threads too.
 MORE_IMPORTS = {
     "HoldfastClient": {"Foundation"},
     "HoldfastHummingbird": {"Foundation", "HTTPTypes"},
     "TextFiles": {"Foundation"},
     "LogStore": {"Dispatch"},
     "HoldfastLookup": {"Dispatch"},
+    "HoldfastAdmin": {"Dispatch"},
 }
 WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire", "Secrets"}
 PURE = {"Bytes", "RaftCore", "Fitness", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "NodeCore", "Checkers",

@@ -257,7 +257,7 @@ struct RequestReaderTests {
             else { return nil }
             return command
         }
-        #expect(try backup("HOLDFAST BACKUP CUT 3") == .snapshot(group: 3))
+        #expect(try backup("HOLDFAST BACKUP CUT 3") == .atLeader(group: 3, .snapshot))
         #expect(
             try backup("holdfast backup read 65535 7 9 4194304")
                 == .read(group: 65_535, term: 7, index: 9, offset: 4_194_304, tag: nil)

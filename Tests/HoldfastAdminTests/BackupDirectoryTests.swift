@@ -1,4 +1,4 @@
-// Tests which files `holdfast backup --keep` deletes, and which backups count as the last good one.
+// Tests which files `holdfast backup` deletes, and what a restore finds in the others.
 
 import Bytes
 import Foundation
@@ -10,7 +10,7 @@ import Testing
 
 @testable import HoldfastAdmin
 
-@Suite("The retention of backups")
+@Suite("A directory of backups")
 final class BackupDirectoryTests {
     private let path = NSTemporaryDirectory() + "holdfast-backups-\(UUID().uuidString)/"
     private let cluster = ClusterID(high: 1, low: 2)
@@ -108,21 +108,75 @@ final class BackupDirectoryTests {
         #expect(try reason(after: 0, in: other)?.contains("not from") == true)
     }
 
-    @Test("the list of logouts still begins before the oldest backup that stays")
-    func logouts() throws {
-        func part(_ day: Int, _ header: String) throws -> String {
-            try write("holdfast-logouts-1970-01-0\(day).txt", "\n# cluster \(header)\n")
+    // MARK: The log
+
+    private func entry(_ index: UInt64) -> BackupRecord {
+        let last = LogPosition(term: Term(1), index: LogIndex(index))
+        return .entries(GroupID(0), after: LogIndex(index - 1), last: last, sealed: [1, 2, 3, 4])
+    }
+
+    /// Writes a part of the log with one entry, and a report from the noon of day 1.
+    @discardableResult
+    private func log(_ number: Int, of id: ClusterID? = nil, silentAt: UInt64? = nil) throws
+        -> String
+    {
+        let file = directory(day: 1, of: id).path(ofLog: number)
+        let start = LogPosition(
+            term: Term(number == 1 ? 0 : 1),
+            index: LogIndex(UInt64(number - 1))
+        )
+        let writer = try BackupLogWriter(path: file, at: [start])
+        try writer.append(entry(UInt64(number)))
+        try writer.append(.progress(.init(completeUntil: 43_200_000, silentAt: silentAt)))
+        return file
+    }
+
+    private func open() throws -> OpenBackup { try BackupDirectory.open(path, keys: nil) }
+
+    @Test("a torn end of the log is normal at every byte, and every flipped byte is damage")
+    func tornEnd() throws {
+        try backup(day: 1)
+        let file = URL(fileURLWithPath: try log(1))
+        let whole = try Data(contentsOf: file)
+        var ends: Set<UInt64> = []
+        for count in whole.indices {
+            for zeros in [0, 64] {
+                try (whole.prefix(count) + Data(count: zeros)).write(to: file)
+                #expect(try open().gap == nil)
+                ends.insert(try open().ends[0].index.rawValue)
+            }
+            var flipped = whole
+            flipped[count] ^= 1
+            try flipped.write(to: file)
+            #expect(try open().gap?.contains("is damaged") == true)
         }
-        _ = try part(1, other.text)
-        let first = try part(2, cluster.text)
-        let second = try part(3, "\(cluster.text) continued 1970-01-03T08:00:00Z")
-        // It begins after the backup of its day, which therefore needs the part before.
-        _ = try part(4, "\(cluster.text) continued 1970-01-04T18:00:00Z")
-        _ = try part(5, "\(cluster.text) continued 1970-01-05T08:00:00Z")
-        let oldest = try backup(day: 4)
-        try backup(day: 6)
-        #expect(directory(day: 6).prune(keeping: 2) == .init(deleted: [first]))
-        let deleted = directory(day: 6).prune(keeping: 1).deleted
-        #expect(deleted == [oldest, second, "holdfast-logouts-1970-01-04.txt"])
+        #expect(ends == [0, 1])
+    }
+
+    @Test("a missing part of the log and a part of another cluster's are named")
+    func missingPart() throws {
+        try backup(day: 1)
+        let parts = try (1...3).map { try log($0, silentAt: 43_201_000) }
+        let now = try #require(CreationTime(unixSeconds: 43_202))
+        #expect(try open().doubt(at: now) == nil && open().ends[0].index == LogIndex(3))
+        unlink(parts[1])
+        #expect(try open().doubt(at: now)?.contains(parts[2]) == true)
+        #expect(try open().ends[0].index == LogIndex(1))
+        let foreign = try log(1, of: other)
+        #expect(try "\(#require(throws: StartError.self) { try open() })".contains(foreign))
+    }
+
+    @Test(
+        "sessions are kept unasked only if the follower saw the cluster stop, and not long ago",
+        arguments: [
+            (nil, 1, false), (1, 901, true), (1, 902, false), (86_000, 86_400, true),
+            (86_401, 86_401, false),
+        ] as [(UInt64?, Int64, Bool)]
+    )
+    func doubt(silentUntil: UInt64?, after seconds: Int64, isKept: Bool) throws {
+        try backup(day: 1)
+        try log(1, silentAt: silentUntil.map { (43_200 + $0) * 1_000 })
+        let now = try #require(CreationTime(unixSeconds: 43_200 + seconds))
+        #expect(try (open().doubt(at: now) == nil) == isKept)
     }
 }

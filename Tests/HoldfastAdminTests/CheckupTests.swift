@@ -42,7 +42,7 @@ struct CheckupTests {
             let role = node.number == 1 ? "leader" : "follower"
             let usual = """
                 group0:role=\(role),term=1,leader=1,members=1/2/3,voters=\(voters) maxmemory:1000 \
-                last_backup_time:\(Self.now) last_logout_list_time:\(Self.now)
+                backup_current_time:\(Self.now)
                 """
             let lines = (usual + " " + info).split(separator: " ")
             let byName = Dictionary(lines.map { ($0.prefix { $0 != ":" }, $0) }) { $1 }
@@ -84,7 +84,7 @@ struct CheckupTests {
             ("clock_offset_seconds:20", "clocks"), ("sealing_key:off", "encryption"),
             ("tls_cert_expires_in_seconds:86400", "certificates"),
             ("memory_warnings:limit-too-high=1", "memory"), ("app_memory_percent:a=95", "memory"),
-            ("last_backup_time:0", "backup"), ("last_logout_list_time:1799999000", "logouts"),
+            ("backup_current_time:0", "backup"), ("backup_current_time:1799999900", "backup"),
             ("config_last_reload_successful:0", "settings"), ("level:5 level_max:6", "upgrade"),
             ("imports:2", "import"), ("level:6 level_max:7 level_rises_in_seconds:5", ""),
             ("level:6 level_max:7 level_held:1", "upgrade"), ("outdated_peers:9", "upgrade"),
@@ -244,11 +244,10 @@ struct CheckupTests {
     )
     func platforms(platform: Platform) throws {
         let info =
-            "sealing_key:off config_last_reload_successful:0 last_backup_time:0 "
-            + "last_logout_list_time:0"
+            "sealing_key:off config_last_reload_successful:0 backup_current_time:0"
         let all = findings(try facts(info: info, down: [3])).map(\.step)
         #expect(
-            [.start, .reload, .guardedRestart, .backups, .listOfLogouts].allSatisfy(all.contains)
+            [.start, .reload, .guardedRestart, .backups].allSatisfy(all.contains)
         )
         #expect(!all.contains { $0.command(on: platform, options: "").contains("systemctl") })
     }

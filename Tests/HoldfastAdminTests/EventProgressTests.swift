@@ -1,31 +1,10 @@
-// Tests the condition on which `audit follow --once` and `session events --once` stop, and the
-// time since which a list of handles is complete.
+// Tests the condition on which `audit follow --once` and `session events --once` stop.
 
 import HoldfastAdmin
-import Sealing
 import Testing
 
 @Suite("The progress of an event reader")
 struct EventProgressTests {
-    @Test("a list never claims to be complete for a time whose events may have expired")
-    func completeSince() throws {
-        let day: Int64 = 86_400
-        let now = try #require(CreationTime(unixSeconds: 100 * day))
-        func since(_ days: [Int64]) -> Int64 {
-            let times = days.map { $0 * day * 1_000 }
-            return EventProgress.completeSince(oldestEvents: times, now: now).unixSeconds
-        }
-        #expect(since([80, 90]) == 90 * day + 1)
-        #expect(since([70]) == 71 * day + 1)
-        let late = EventProgress.completeSince(
-            oldestEvents: [90_000 * day],
-            secondsBehind: 7,
-            now: now
-        )
-        #expect(late.unixSeconds == 90 * day + 8)
-        #expect(since([]) == now.unixSeconds)
-    }
-
     @Test("a reader reaches a position only when it does so in every group")
     func everyGroup() {
         let end = "c1f.120-3.98-0"

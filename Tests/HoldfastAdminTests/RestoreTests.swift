@@ -100,7 +100,7 @@ struct RestoreTests {
             # cluster aa
             \(handles[0]) revoked
             # complete until 2026-12-20T01:00:00Z
-            \(EndedSessions.completenessComment(until: time))
+            # complete until \(time)
             # complete until 2026-12-20T03:0
             # cluster bb continued 2026-12-20T04:00:00Z
             # complete until 2026-12-20T05:00:00Z
@@ -114,7 +114,7 @@ struct RestoreTests {
     func missingParts() throws {
         func part(_ hour: Int, follows count: Int, _ line: String) -> String {
             "\n# cluster aa continued 2026-12-20T0\(hour):00:00Z\n"
-                + "\(EndedSessions.countComment(count))\n\(line)\n"
+                + "# follows \(count) handles\n\(line)\n"
         }
         func isAccepted(_ text: String, taken hour: Int) throws -> Bool {
             let time = try #require(CreationTime("2026-12-20T0\(hour):00:00Z"))
@@ -144,7 +144,7 @@ struct RestoreTests {
             try #require(CreationTime("2026-12-20T0\(hour):00:00Z"))
         }
         func headerComment(_ kind: EndedSessions.Start.Kind, _ time: Int) throws -> String {
-            EndedSessions.headerComment(cluster: "aa", (kind, try hour(time)))
+            "# cluster aa \(kind.rawValue) \(try hour(time))"
         }
         let text = try [
             headerComment(.new, 1), "\(handles[0])", headerComment(.continued, 5),

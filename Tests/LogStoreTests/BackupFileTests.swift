@@ -85,7 +85,7 @@ struct BackupFileTests {
                 let group = GroupID(UInt16(number))
                 let mark = SnapshotMark(position: position(number), membership: testVoters)
                 #expect(groups[number] == testSections(group, mark))
-                #expect(reader.position(of: group) == mark.position)
+                #expect(reader.positions[Int(group.rawValue)] == mark.position)
             }
             var status = stat()
             #expect(stat(path, &status) == 0 && status.st_mode & 0o777 == 0o600)
@@ -145,13 +145,13 @@ struct BackupFileTests {
         let directory = TemporaryDirectory()
         let path = try backup(directory)
         var bytes = BackupFormat.encode(header)
-        bytes[4] = 3
+        bytes[4] = 4
         var writer = ByteWriter()
         writer.write(bytes[..<(bytes.count - 4)])
         writer.write(CRC32C.checksum(writer.bytes))
         try Data(writer.bytes).write(to: URL(fileURLWithPath: path))
         let error = try #require(throws: LogStoreError.self) { _ = try readAll(path, .none) }
-        #expect(error.description.contains("is a backup of format 3"))
+        #expect(error.description.contains("is a backup of format 4"))
         #expect(!error.description.contains("damaged"))
     }
 

@@ -24,6 +24,25 @@ struct ProxyTests {
         #expect(bench.link.requests() == ["GET a"] && client.text() == ":1\r\n:2\r\n:3\r\n")
     }
 
+    @Test("it follows a restored cluster, but not while the old one leads, and never goes back")
+    func restored() {
+        var ranking = NodeRanking(
+            (1...2).map { .init(id: $0, host: "h", port: Int($0)) },
+            cluster: "old"
+        )
+        func accepts(_ cluster: String, from origin: String = "", at node: UInt64) -> Bool {
+            var pulse = Pulse(cluster: cluster, node: node)
+            (pulse.restoredFrom, pulse.leader) = (origin, node)
+            return ranking.answered(node, with: pulse) == nil
+        }
+        #expect(accepts("old", at: 1) && !accepts("new", from: "old", at: 2))
+        ranking.lost(1, because: "is down")
+        #expect(!accepts("foreign", at: 2) && !accepts("foreign", from: "other", at: 2))
+        #expect(accepts("new", from: "old", at: 2))
+        ranking.lost(2, because: "is down")
+        #expect(!accepts("old", at: 1))
+    }
+
     @Test("the code of an error decides whether a write goes elsewhere, and no client sees it")
     func codes() {
         let bench = ProxyBench()

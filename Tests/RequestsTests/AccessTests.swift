@@ -13,7 +13,8 @@ import Testing
 @Suite("Access")
 struct AccessTests {
     private static let callers = [
-        "remote", "local", "named", "check", "app", "shop", "support", "monitor", "operator",
+        "remote", "local", "named", "check", "app", "shop", "support", "monitor", "backup",
+        "operator",
         "keys", "ex-node",
     ]
     private static let situations = [

@@ -73,28 +73,10 @@ services:
     command: [holdfast, proxy, --node, "n1:7101", --node, "n2:7101", --node, "n3:7101", --ca, ca.pem]
     volumes: ["ca:/var/lib/holdfast:ro"]
 
-  # Writes a backup at its start and then every hour, and keeps the last 24.
+  # Keeps a backup that is at most a second old.
   backup:
     <<: *helper
-    command: [sh, -c, "while :; do holdfast backup /var/backups/holdfast --keep 24 && sleep 1h || sleep 1m; done"]
-    depends_on:
-      # A backup needs a list that began before it.
-      logouts: {condition: service_healthy}
-
-  # Writes the list of logouts as the user 'logouts'. Ends once a day and begins a new file, so that old ones can go.
-  logouts:
-    <<: *helper
-    working_dir: /var/backups/holdfast
-    command:
-      - sh
-      - -ec
-      - |
-        HOLDFAST_PASSWORD=$$(holdfast users add logouts --role operator --quiet 2>/dev/null ||
-            holdfast users password logouts --quiet)
-        export HOLDFAST_USER=logouts HOLDFAST_PASSWORD
-        exec timeout 1d holdfast session events --handles --all --cursor holdfast-logouts.cursor \
-            >>"holdfast-logouts-$$(date -u +%F).txt"
-    healthcheck: {test: [CMD, test, -s, holdfast-logouts.cursor], interval: 5s, start_period: 60s}
+    command: [holdfast, backup, /var/backups/holdfast, --follow]
 
   # docker compose run --rm restore
   restore:

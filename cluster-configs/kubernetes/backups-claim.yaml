@@ -8,5 +8,5 @@ spec:
   # Add a 'storageClassName' whose volumes do not fail together with those of the nodes.
   accessModes: [ReadWriteOnce]
   resources:
-    # For one backup more than are kept, each of about 'limits.max-memory' at most.
+    # For three backups more than are kept, each of about 'limits.max-memory' at most.
     requests: {storage: 20Gi}

@@ -3,7 +3,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 # The host names in holdfast.yaml contain the namespace.
 namespace: holdfast
-resources: [services.yaml, statefulset.yaml, budget.yaml, backup.yaml, logouts.yaml]
+resources: [services.yaml, statefulset.yaml, budget.yaml, backup.yaml]
 images:
   # Add 'newName' with the image's name in your registry.
   - name: holdfast

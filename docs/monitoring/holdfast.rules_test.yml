@@ -45,18 +45,18 @@ tests:
           - exp_labels: {severity: warning, job: holdfast-never}
             exp_annotations: {summary: "holdfast-never has recorded no backup"}
 
-  - name: a list of logouts whose writer stops after half an hour
+  - name: a backup whose follower stops after half an hour
     interval: 1m
     input_series:
-      - {series: 'holdfast_last_logout_list_timestamp_seconds{job="holdfast", instance="n1"}', values: '0+60x30 1800x30'}
-      - {series: 'holdfast_last_logout_list_timestamp_seconds{job="holdfast", instance="n2"}', values: '0x60'}
+      - {series: 'holdfast_backup_current_timestamp_seconds{job="holdfast", instance="n1"}', values: '0+60x30 1800x30'}
+      - {series: 'holdfast_backup_current_timestamp_seconds{job="holdfast", instance="n2"}', values: '0x60'}
     alert_rule_test:
-      - {eval_time: 40m, alertname: HoldfastLogoutListBehind, exp_alerts: []}
+      - {eval_time: 35m, alertname: HoldfastBackupBehind, exp_alerts: []}
       - eval_time: 50m
-        alertname: HoldfastLogoutListBehind
+        alertname: HoldfastBackupBehind
         exp_alerts:
           - exp_labels: {severity: warning, job: holdfast}
-            exp_annotations: {summary: "the list of logouts of holdfast is not current, so a restore would revive sessions"}
+            exp_annotations: {summary: "no backup follows holdfast, so a restore would lack the latest logins and logouts"}
 
   - name: a node that is down, and a group that no other node can lead
     interval: 1m

@@ -10,6 +10,7 @@ sys.path.insert(1, str(pathlib.Path(__file__).parent.parent))
 
 import against  # noqa: E402
 import api  # noqa: E402
+import backups  # noqa: E402
 import bars  # noqa: E402
 import comparison  # noqa: E402
 import counts  # noqa: E402
@@ -64,7 +65,7 @@ def parse():
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
     modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth,
-               freeze, counts, real)
+               freeze, counts, real, backups)
     for module in modules:
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     parser.add_argument("--against", type=lambda text: pathlib.Path(text).absolute())

@@ -47,5 +47,6 @@ class States(Part):
             with tempfile.TemporaryDirectory(dir=cluster.folder) as folder:
                 run(tool, "backup", f"{folder}/backup", "--config", cluster.config, *sources)
                 words = ["--config", config, "--node", cluster.members[0].name, "--data", f"{folder}/data", "--json"]
+                words.append("--keep-sessions")
                 states[node.name] = run(tool, "restore", f"{folder}/backup", *words).stdout.strip()
         return states

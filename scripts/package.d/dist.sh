@@ -6,7 +6,7 @@
 
 PROGRAMS=(holdfast holdfastd)
 DEBIAN=$ROOT/cluster-configs/debian
-UNITS=(holdfast.service holdfast-backup.service holdfast-backup.timer holdfast-logouts.service holdfast-proxy.service)
+UNITS=(holdfast.service holdfast-backup.service holdfast-proxy.service)
 WORK=$CACHE/work
 
 # write_dist IS_FAST: replaces the files in DIST.

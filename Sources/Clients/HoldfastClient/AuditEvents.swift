@@ -39,7 +39,9 @@ extension Sessions {
         after cursor: EventCursor,
         limit: Int
     ) async throws(HoldfastError) -> AuditPage {
-        let map = try ReplyMap(try await events(after: cursor, limit: limit), "EVENTS")
+        let words = ["HOLDFAST", "EVENTS", "AFTER", cursor.rawValue, "COUNT", "\(limit)"]
+        let reply = try await client.command(words.map { Array($0.utf8) }, slot: nil, effect: .read)
+        let map = try ReplyMap(reply, "EVENTS")
         return AuditPage(
             events: try map.items("events").map(AuditEvent.init),
             cursor: EventCursor(rawValue: try map.text("cursor")),
@@ -47,19 +49,6 @@ extension Sessions {
         )
     }
 
-    /// Reads one page of the session events of all applications. Requires the `operator` role.
-    package func eventPageOfAllApplications(after cursor: EventCursor, limit: Int)
-        async throws(HoldfastError) -> EventPage
-    {
-        try EventPage(await events(after: cursor, limit: limit, ["ONLY", "SESSIONS"]))
-    }
-
-    private func events(after cursor: EventCursor, limit: Int, _ options: [String] = [])
-        async throws(HoldfastError) -> RESPValue
-    {
-        let words = ["HOLDFAST", "EVENTS", "AFTER", cursor.rawValue, "COUNT", "\(limit)"] + options
-        return try await client.command(words.map { Array($0.utf8) }, slot: nil, effect: .read)
-    }
 }
 
 extension AuditEvent {

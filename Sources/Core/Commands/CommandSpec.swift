@@ -46,9 +46,9 @@ package struct CommandRow: Sendable {
     typealias Parser = @Sendable (RequestReader) -> (RequestFrame) throws(ErrorReply) -> Operation
 
     package struct Traits: OptionSet, Sendable {
-        package let rawValue: UInt8
+        package let rawValue: UInt16
 
-        package init(rawValue: UInt8) { self.rawValue = rawValue }
+        package init(rawValue: UInt16) { self.rawValue = rawValue }
 
         /// The node must know where the client's database is.
         static var usesKeys: Traits { Traits(rawValue: 1) }
@@ -66,6 +66,8 @@ package struct CommandRow: Sendable {
         package static var servesSupport: Traits { Traits(rawValue: 64) }
         /// It also concerns attached keys, which any group may have (`SubjectPlan`).
         package static var asksAllGroups: Traits { Traits(rawValue: 128) }
+        /// A backup needs it: the role `backup` may send it.
+        package static var servesBackup: Traits { Traits(rawValue: 256) }
     }
 
     package private(set) var traits: Traits = []

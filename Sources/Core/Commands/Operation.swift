@@ -82,8 +82,7 @@ package indirect enum Action: Sendable {
     )
     /// A short read that also gets the ids of the group's members, which other nodes may not know.
     case readGroup(@Sendable (StateMachine, _ members: [UInt64]) -> RESPValue)
-    /// `HOLDFAST BACKUP CUT`: ensures that a snapshot covers all writes acknowledged so far.
-    case backup
+    case backup(BackupStep)
 
     package enum Extent: Sendable {
         case sessions(of: [UInt8], in: ApplicationID)

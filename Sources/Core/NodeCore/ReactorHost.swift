@@ -1,7 +1,7 @@
 // The border between a `ReactorCore` and the process around it: the server's event loop, or the
 // simulator. The host has the clocks, sockets, disk and threads. It executes what the core decides.
 
-import Commands
+package import Commands
 import HoldfastWire
 package import RaftCore
 package import Replica
@@ -31,7 +31,7 @@ package protocol ReactorHost: RequestHost {
     /// Executes the effects of a group's turn, except its messages, answers and long commands.
     func executeEffects(of group: LocalGroup)
     func makeScripts(for group: LocalGroup) -> any GroupScripts
-    func beginBackup(_ target: ReplyTarget, _ group: LocalGroup)
+    func serve(_ step: BackupStep, _ target: ReplyTarget, _ group: LocalGroup)
     func recordUnknownID(from address: ArraySlice<UInt8>)
 
     // MARK: Memory

@@ -40,6 +40,8 @@ struct NodeRanking {
     private(set) var nodes: [Node]
     /// `nil` until the first answer, unless the operator has named it.
     private(set) var cluster: String?
+    /// The clusters that restores have replaced. One of their nodes may still run.
+    private var replaced: Set<String> = []
     private(set) var level = ClusterLevel.first
     private var term: UInt64 = 0
     private var rotation = 0
@@ -85,8 +87,12 @@ struct NodeRanking {
     /// Takes an answer. Returns the reason if another process has the node's address.
     mutating func answered(_ id: UInt64, with pulse: Pulse) -> String? {
         if let cluster, pulse.cluster != cluster {
-            return "belongs to cluster \(pulse.cluster), not to \(cluster): after a restore, "
-                + "restart the proxy"
+            guard pulse.restoredFrom == cluster || replaced.contains(pulse.restoredFrom),
+                !replaced.contains(pulse.cluster), nodes.allSatisfy({ $0.pulse?.leader ?? 0 == 0 })
+            else { return "belongs to cluster \(pulse.cluster), not to \(cluster)" }
+            replaced.insert(cluster)
+            term = 0
+            for index in nodes.indices { nodes[index].pulse = nil }
         }
         cluster = pulse.cluster
         guard pulse.node == id else { return "has id \(pulse.node), not \(id)" }

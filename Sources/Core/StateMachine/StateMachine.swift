@@ -236,7 +236,12 @@ package struct StateMachine: Sendable {
         if level >= .fourth {
             word = (signals.words + [applications.digest]).reduce(word, DigestFunction.mix)
         }
-        if level >= .seventh { word = DigestFunction.mix(word, dateOffset.word) }
+        if level >= .seventh {
+            word = [dateOffset.word, signals.restoredAt.millisecondsSince1970].reduce(
+                word,
+                DigestFunction.mix
+            )
+        }
         word = keyspace.sessionKeys.digest(after: word)
         return StateDigest(rawValue: receipts.reduce(word) { $1.digest(after: $0) })
     }

@@ -153,6 +153,9 @@ enum Limits {
     /// soon after space is freed.
     static let spaceCheckTicks = 4
 
+    /// The entries in one reply to a followed backup. Sealing them takes about a millisecond.
+    static let (backupEntriesMax, backupEntryBytesMax) = (16_384, 1024 * 1024)
+
     /// Ticks between periodic `Notice` frames to a peer, which carry the clock: about a second.
     static let noticeTicks = 20
     /// Ticks between writes of the peers' progress: a minute, and a multiple of `publishTicks`.

@@ -13,7 +13,7 @@ package struct KnownCluster: Sendable {
     /// Whether a status shows the reports of nodes of another cluster, instead of a problem.
     package var admitsOtherClusters = false
     /// How to connect to the nodes.
-    package let encryption: Encryption
+    package var encryption: Encryption
 }
 
 extension KnownCluster {

@@ -64,7 +64,7 @@ extension NodeReport {
         Field("logged_time_behind_seconds", \.loggedSecondsBehind),
         Field("clock_dispute_seconds", \.clockDisputeSeconds), Field("unfit", \.ailment),
         Field("on_probation", \.isOnProbation), Field("bad_links", \.badLinks),
-        Field("storage_faults", \.storageFaults), Field("last_logout_list_time", \.lastLogoutList),
+        Field("storage_faults", \.storageFaults), Field("backup_current_time", \.backupCurrentAt),
         Field("imports", \.imports), Field("leads_last", \.leadsLast),
         Field("stopping", \.isStopping), Field("awaiting_users", \.isAwaitingUsers),
         Field("removed", \.hasLeft), Field("placed", \.isPlaced), Field("restored", \.restored),

@@ -99,8 +99,8 @@ package struct NodeReport: Sendable {
 
     /// When a backup was last completed, in seconds since 1970; 0 if none was recorded.
     package var lastBackup: UInt64 = 0
-    /// When a writer of the list of logouts last reported to this process that it has caught up.
-    package var lastLogoutList: UInt64 = 0
+    /// When `holdfast backup --follow` last reported to this process that it is current.
+    package var backupCurrentAt: UInt64 = 0
     /// The databases with an import that has not ended.
     package var imports: [Int] = []
 

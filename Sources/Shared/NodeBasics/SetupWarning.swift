@@ -3,7 +3,7 @@
 /// The checks of `holdfast doctor`. Scripts waive these names, so they stay.
 package enum DoctorCheck: String, CaseIterable, Sendable {
     case nodes, clocks, failures, zones, tls, encryption, users, certificates, memory, backup
-    case logouts, sessions, rules, settings, upgrade, `import`, keys, unchecked
+    case sessions, rules, settings, upgrade, `import`, keys, unchecked
     case setup, swap, gateway, reads, ports, commands
 }
 

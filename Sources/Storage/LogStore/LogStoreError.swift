@@ -157,8 +157,8 @@ extension LogStoreError: CustomStringConvertible {
                 + "\(free) are free. Free some space and start again, or start with "
                 + "'encryption: off' as before."
         case .damage(.backup(let file, 0, .unknownTag(let version))):
-            "\(file) is a backup of format \(version), but this version only supports format "
-                + "\(BackupFormat.version). Use the version of Holdfast that wrote it."
+            "\(file) is a backup of format \(version), which this version cannot read. "
+                + "Use the version of Holdfast that wrote it."
         case .damage(.backup(let file, let offset, .truncated)):
             "\(file) is not an intact backup: it is cut short in the part that begins at byte "
                 + "\(offset). Check the program that wrote or copied it, or use another copy."

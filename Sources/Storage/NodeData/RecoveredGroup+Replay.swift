@@ -15,16 +15,22 @@ extension RecoveredGroup {
         else { return mark }
         for entry in entries where entry.index > mark.position.index {
             mark.position = entry.position
-            guard case .command(let payload) = entry.content else { continue }
-            var commands = try EntryPayload(decoding: payload)
-            machine.beginEntry(
-                at: commands.time,
-                dateOffset: commands.dateOffset,
-                commandCount: commands.count,
-                index: entry.index.rawValue
-            )
-            while let command = try commands.next() { _ = machine.apply(command) }
+            try machine.replay(entry)
         }
         return mark
+    }
+}
+
+extension StateMachine {
+    package mutating func replay(_ entry: Entry) throws(DecodeError) {
+        guard case .command(let payload) = entry.content else { return }
+        var commands = try EntryPayload(decoding: payload)
+        beginEntry(
+            at: commands.time,
+            dateOffset: commands.dateOffset,
+            commandCount: commands.count,
+            index: entry.index.rawValue
+        )
+        while let command = try commands.next() { _ = apply(command) }
     }
 }

@@ -27,7 +27,7 @@ package struct RestoreRecord: Hashable, Sendable {
 
     package struct Backup: Hashable, Sendable {
         /// 32 hexadecimal digits.
-        let cluster: String
+        package let cluster: String
         /// When the backup was taken.
         let taken: CreationTime
         let sessions: Int

@@ -50,7 +50,7 @@ package enum ProxyStart {
     {
         let ports = nodes.map { NodeConfiguration($0.member, like: $0) }
         let pulse = try await firstPulse(of: ports, access) { _ in true }
-        guard let cluster, pulse.cluster != cluster else { return }
+        guard let cluster, pulse.cluster != cluster, pulse.restoredFrom != cluster else { return }
         throw ProbeError(
             "the nodes belong to cluster \(pulse.cluster), not to \(cluster): "
                 + "check their addresses",

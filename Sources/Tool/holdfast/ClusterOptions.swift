@@ -149,6 +149,10 @@ struct ClusterOptions: ParsableArguments {
         }
     }
 
+    var encryptionForSeeds: Encryption {
+        Encryption(trusting: ca, as: login.credentials, guardsPasswords: connection.guardsPasswords)
+    }
+
     /// Returns the nodes of the configuration, without contacting them. With `--node`, asks those
     /// addresses for the members instead, and ends the process if none answers.
     func discover() async -> KnownCluster {
@@ -156,11 +160,7 @@ struct ClusterOptions: ParsableArguments {
             do {
                 return try await KnownCluster(
                     seeds: nodes.map { ($0.host, $0.port) },
-                    using: Encryption(
-                        trusting: ca,
-                        as: login.credentials,
-                        guardsPasswords: connection.guardsPasswords
-                    )
+                    using: encryptionForSeeds
                 )
             } catch {
                 if error.cause == .role {

@@ -368,17 +368,8 @@ struct ApplicationTests {
             }
             let (file, list) = (cluster.data("backup.hfbk"), cluster.data("list"))
             #expect(try cluster.backup(to: file).code == 0)
-            #expect(
-                try company.tool("verify \(cluster.directory)", exits: 64).contains("name one of")
-            )
-            for (user, own) in zip(users, ids) {
-                #expect(try company.connect(user).ask("SESSION REVOKE \(own[0])") == ["1"])
-            }
-            try company.connect("shop").ask("DEL sess:1")
-            let events = "session events --all --once --handles"
-            #expect(try company.tool(events, as: "default", exits: 1).contains("needs an operator"))
-            try company.tool(events, as: "shop", exits: 1)
-            try company.tool(events, as: "operator").write(
+            let key = try company.connect("shop").ask("SESSION KEY sess:1")
+            try (ids.map { String($0[0].prefix(22)) } + key).joined(separator: "\n").write(
                 toFile: list,
                 atomically: true,
                 encoding: .utf8

@@ -76,7 +76,8 @@ struct KeysStatusTests {
             #expect(try !KeyFile.read(keys).contains(old))
 
             try cluster.reconfigure("11111111222233334444555555555555", UUID().uuidString)
-            let restore = "holdfast restore \(backup) --node n1 --data \(cluster.data("new"))"
+            let restore =
+                "holdfast restore \(backup) --keep-sessions --node n1 --data \(cluster.data("new"))"
             #expect(try tool.run(restore + "1").contains("1 sessions"))
             let safe = cluster.data("safe")
             try FileManager.default.moveItem(atPath: "\(keys).removed-\(old)", toPath: safe)

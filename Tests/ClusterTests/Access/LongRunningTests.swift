@@ -41,7 +41,7 @@ struct LongRunningTests {
                 visitors.stop()
                 await visits.value
                 try await site.waitForFollowers(of: visitors, after: "the end")
-                try site.expectNoGap(visitors.record)
+                try await site.expectNoGap(visitors.record)
             }
         }
     }
@@ -55,7 +55,7 @@ private final class Site {
     /// The current members.
     private var names: [String]
     private let nginx = NodeProcess()
-    private let followers = (audit: NodeProcess(), list: NodeProcess())
+    private let followers = (audit: NodeProcess(), backup: NodeProcess())
     private let started = ContinuousClock.now
 
     private static let nginxExample = URL.checkout("docs/examples/gateway/nginx.conf")
@@ -121,14 +121,10 @@ private final class Site {
         )
         // This one has only the authority, and its only seed will be replaced.
         let seed = ["--node", "127.0.0.1:\(try cluster.clusterPort(of: "n3"))"]
-        let list = ["session", "events", "--handles", "--all", "--cursor", path("cursor")]
-        let shell = [
-            "-c", "exec \"$@\" >> \"$0\"", path("list"), NodeProcess.executable("holdfast"),
-        ]
-        try followers.list.start(
-            shell + list + seed + login + ["--ca", path("ca.pem")],
-            log: path("list.err"),
-            program: "/bin/sh"
+        try followers.backup.start(
+            ["backup", path("copy"), "--follow", "--ca", path("ca.pem")] + seed + login,
+            log: path("backup.err"),
+            program: "holdfast"
         )
         try configureNginx()
         try nginx.start(
@@ -141,7 +137,7 @@ private final class Site {
 
     func stop() {
         // The master process of nginx ends its worker.
-        for process in [nginx, followers.audit, followers.list] { process.end(by: SIGTERM) }
+        for process in [nginx, followers.audit, followers.backup] { process.end(by: SIGTERM) }
     }
 
     /// Writes the example with its lines for TLS, and lets a running nginx read it.
@@ -257,22 +253,25 @@ private final class Site {
 
     func waitForFollowers(of visitors: Visitors, after step: String) async throws {
         let record = visitors.record
-        var errors: String { "after \(step): \(text("audit.err"))\(text("list.err"))" }
+        var errors: String { "after \(step): \(text("audit.err"))\(text("backup.err"))" }
         try await cluster.wait(or: "events are missing \(errors)") {
             try #require(followers.audit.ended() == nil, "\(errors)")
-            try #require(followers.list.ended() == nil, "\(errors)")
+            try #require(followers.backup.ended() == nil, "\(errors)")
             return Set(auditedEvents).isSuperset(of: record.acknowledged)
                 && Set(visitors.record.events).isSuperset(of: record.acknowledged)
-                && Set(listedHandles).isSuperset(of: record.logouts)
         }
     }
 
-    func expectNoGap(_ record: Visitors.Record) throws {
+    func expectNoGap(_ record: Visitors.Record) async throws {
         #expect(record.faults == [])
         #expect(auditedEvents.sorted() == record.acknowledged.sorted())
         #expect(record.events.sorted() == record.acknowledged.sorted())
-        #expect(listedHandles.sorted() == record.logouts.sorted())
-        #expect(text("list").contains("\n# complete until "))
+        let (live, report) = (
+            record.logins.count - record.logouts.count, ["verify", path("copy")] + config
+        )
+        try await cluster.wait(or: "the backup is behind: \(text("backup.err"))") {
+            try cluster.holdfast(report).text.contains(" \(live) sessions")
+        }
         try holdfast(["audit", "verify", path("audit.log")])
         print(
             "long-running programs: \(record.logins.count) logins, \(record.served) pages, "
@@ -290,12 +289,6 @@ private final class Site {
             else { return nil }
             return "\(event.dropFirst("session_".count)) \(handle)"
         }
-    }
-
-    /// The first words of the list's lines, as a script reads them.
-    private var listedHandles: [String] {
-        text("list").split(separator: "\n").filter { !$0.hasPrefix("#") }
-            .map { String($0.prefix { $0 != " " }) }
     }
 }
 

@@ -59,8 +59,12 @@ struct SessionKeysTests {
                     #""keys":20,"marks":40,"prevented":40,"logins":0,"logouts":40"#
                 )
             )
-            #expect(try tool("session events --all --once", cluster).contains("used-after-end"))
-            try tool("session events --all --once --handles", cluster).write(
+            let events = try tool("session events --all --once --json", cluster)
+            #expect(events.contains("used-after-end"))
+            let logouts = events.split(separator: "\n").filter { $0.contains(#""revoked""#) }
+            try logouts.compactMap { $0.firstMatch(of: /"handle":"(.*?)"/)?.1 }.joined(
+                separator: "\n"
+            ).write(
                 toFile: list,
                 atomically: true,
                 encoding: .utf8
@@ -75,9 +79,9 @@ struct SessionKeysTests {
             try cluster.reconfigure("11111111222", "99999999222")
             try cluster.reconfigure("groups: 4", "groups: 8")
             let restore = "restore \(backup) --groups 8 --node n1 --data \(cluster.data("new"))"
-            let some = try tool("\(restore)1 --revoked \(list)", cluster)
+            let some = try tool("\(restore)1 --keep-sessions --revoked \(list)", cluster)
             for part in [
-                "23 values", "ended 40 sessions; 0 others", "3 keys of the backup", "in database 0",
+                "23 values", "ended 40 sessions", "3 keys of the backup", "in database 0",
             ] {
                 #expect(some.contains(part), "\(some)")
             }

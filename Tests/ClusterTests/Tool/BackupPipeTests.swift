@@ -61,7 +61,7 @@ struct BackupPipeTests {
             try expect("\(salvage) | holdfast verify -", 0, "20 values")
             try cluster.reconfigure("cluster-id: 1", "cluster-id: 9")
             try expect("holdfast verify saved --record", 1, "it is from cluster 1")
-            let restore = "holdfast restore - --node n1 --data new"
+            let restore = "holdfast restore - --keep-sessions --node n1 --data new"
             try expect("head -c -1 saved | \(restore)", 65, "cut short")
             try expect("test ! -e new -a ! -e ./- && cat saved | \(restore)", 0, "20 values")
         }

@@ -66,17 +66,21 @@ struct BackupTests {
             let unknown = try await client.sessions.create(for: "later").token
             let lines = ended.map { "\($0.handle) logout" } + ["", "# later", "\(unknown.handle)"]
             try lines.joined(separator: "\n").write(toFile: tail, atomically: true, encoding: .utf8)
-            // The new cluster must not have the id of the old one.
-            let same = try cluster.restore("n1", from: file, ["--data", cluster.data("x")])
-            #expect(same.code == 78)
-            #expect(same.text.contains("cluster-id"), "\(same.text)")
+            // Neither the file nor a list without an end shows that no other session has ended.
+            for flags in [[], ["--revoked", tail]] {
+                let refusal = try cluster.holdfast(
+                    ["restore", file, "--node", "n1", "--data", cluster.data("x")] + flags + [
+                        "--config", cluster.configurationPath,
+                    ]
+                )
+                #expect(refusal.code == 64 && refusal.text.contains("--end-all"), "\(refusal)")
+            }
 
             let texts = try await cluster.replace(from: file, ["--revoked", tail])
             // Before that are the directory, and the progress of a slow run.
-            let reports = texts.map { $0.components(separatedBy: "from the backup of").last }
+            let reports = texts.map { $0.components(separatedBy: "the data of cluster").last }
             #expect(Set(reports).count == 1, "\(texts)")
-            #expect(texts[0].contains("ended 10 sessions; 1 others"), "\(texts[0])")
-            #expect(texts[0].contains("unknown up to when the list is complete"), "\(texts[0])")
+            #expect(texts[0].contains("ended 10 sessions"), "\(texts[0])")
             #expect(texts[0].contains("restored state "), "\(texts[0])")
             try await cluster.wait(for: "the data of this node is from a backup", from: "n1")
             #expect(texts[0].contains(Self.oldID))
@@ -106,7 +110,7 @@ struct BackupTests {
 
     /// Rotated sessions are the hard part: the backup may know a session by another id than the one
     /// with which it was ended.
-    @Test("a restore ends the sessions that ended after the backup, by the cluster's events")
+    @Test("a restore ends the sessions that ended after the backup, by a list of 0.5.0")
     func endedSince() async throws {
         try await TestCluster.withClient(nodeCount: 1) { cluster, client in
             let sessions = client.sessions
@@ -120,33 +124,29 @@ struct BackupTests {
             var tokens: [SessionToken] = []
             for _ in 0..<6 { tokens.append(try await sessions.create(for: "alice").token) }
             let rotatedBefore = try await rotate(tokens[0])
-            let file = cluster.data("backup") + ".hfbk"
+            let (file, tail) = (cluster.data("backup") + ".hfbk", cluster.data("tail"))
             #expect(try cluster.backup(to: file).code == 0)
-            _ = try await sessions.revoke(try await rotate(tokens[1]))
-            _ = try await rotate(tokens[2])
-            _ = try await sessions.revoke(tokens[3])
-            // In the backup, it still has hours left.
-            _ = try await sessions.renew(tokens[4], lifetime: .seconds(1))
-            let tail = cluster.directory + "/tail"
-            try await cluster.wait {
-                let events = try cluster.holdfast([
-                    "session", "events", "--handles", "--all", "--once", "--config",
-                    cluster.configurationPath,
+            let successor = try await rotate(tokens[1])
+            let lines = [
+                "# cluster \(Self.oldID)", "\(tokens[0].handle) rotated",
+                "\(tokens[1].handle) rotated",
+                "\(successor.handle) revoked", "\(tokens[2].handle) rotated",
+                "\(tokens[3].handle) revoked", "\(tokens[4].handle) expired",
+            ]
+            func restore(listUntil year: Int) throws -> (code: Int32, text: String) {
+                let text = (lines + ["# complete until \(year)-01-01T00:00:00Z"]).joined(
+                    separator: "\n"
+                )
+                try text.write(toFile: tail, atomically: true, encoding: .utf8)
+                return try cluster.holdfast([
+                    "restore", file, "--revoked", tail, "--node", "n1", "--data",
+                    cluster.data("\(year)"),
+                    "--config", cluster.grownPath,
                 ])
-                #expect(events.code == 0, "\(events.text)")
-                try events.text.write(toFile: tail, atomically: true, encoding: .utf8)
-                return events.text.contains("expired")
             }
-            let texts = try await cluster.replace(from: file, ["--revoked", tail])
-            #expect(texts[0].contains("the list is complete until 2"), "\(texts[0])")
-            #expect(!texts[0].contains("warning"), "\(texts[0])")
-            // This follower stopped long before the backup.
-            try String(contentsOfFile: tail, encoding: .utf8)
-                .replacing(/until \d{4}/, with: "until 2001")
-                .write(toFile: tail, atomically: true, encoding: .utf8)
-            let flags = ["--revoked", tail, "--data", cluster.data("stale")]
-            let stale = try cluster.restore("n1", from: file, flags)
-            #expect(stale.code == 0 && stale.text.contains("before the backup"), "\(stale.text)")
+            #expect(try restore(listUntil: 2001).code == 64)
+            #expect(try restore(listUntil: 2201).text.contains("the list is complete until 2201"))
+            _ = try await cluster.replace(from: file, ["--revoked", tail])
             try await cluster.withClient { client in
                 let ended = try await statuses(of: Array(tokens[1...4]), client)
                 #expect(ended.revoked == 4)
@@ -368,7 +368,7 @@ struct BackupTests {
                 let (code, text) = try cluster.restore("n1", from: copy, ["--data", data])
                 #expect(code == 65, "\(text)")
                 #expect(text.contains("byte "), "\(text)")
-                #expect(!FileManager.default.fileExists(atPath: data))
+                #expect(!FileManager.default.fileExists(atPath: data + "/identity"))
                 cases += 1
             }
             for part in 0..<6 {
@@ -426,6 +426,7 @@ extension TestCluster {
     ) throws -> (code: Int32, text: String) {
         var words = ["restore", file, "--config", configurationPath, "--node", name] + flags
         if !flags.contains("--data") { words += ["--data", data(name)] }
+        if !flags.contains("--end-all") { words.append("--keep-sessions") }
         return try holdfast(words)
     }
 }

@@ -1,7 +1,6 @@
-// What `audit follow` and `session events` do about failures, and when a list is marked complete.
+// What `audit follow` and `session events` do about failures.
 
 import HoldfastClient
-import Sealing
 import TestConditions
 import Testing
 
@@ -50,20 +49,5 @@ struct FollowerTests {
         _ = outage.end()
         let later = reactions(&outage, to: error, at: [100, 114, 115])
         #expect(later == [.reportAndRetry, .retry, .exit])
-    }
-
-    @Test("marks a list as complete soon after new lines, seldom without, and never while behind")
-    func marks() throws {
-        var marks = CompletenessMarks()
-        let pages: [(second: Int64, isCaughtUp: Bool, hasLines: Bool, isMarked: Bool)] = [
-            (0, false, true, false), (1, true, false, true), (1, true, true, false),
-            (2, true, false, true), (6, true, false, false), (7, true, false, true),
-            (99, false, true, false),
-        ]
-        for page in pages {
-            let time = try #require(CreationTime(unixSeconds: page.second))
-            let mark = marks.next(at: time, isCaughtUp: page.isCaughtUp, hasLines: page.hasLines)
-            #expect(mark == (page.isMarked ? time : nil), "\(page)")
-        }
     }
 }

@@ -189,9 +189,7 @@ struct SessionCommandTests {
             _ = try tool("audit", "follow", path, "--once")
             #expect(try shell.json("forget", "bob", "--by", "eve").object["ended"] as? Int == 2)
             #expect(try tool("session", "history", "bob", "--json") == "[]\n")
-            let handles = try tool("session", "events", "--all", "--once", "--handles")
-            #expect(handles.contains("\(id.prefix(22)) revoked\n"))
-            #expect(handles.contains("# complete until") && !handles.contains(" since "))
+            #expect(try tool("session", "events", "--all", "--once").contains(id.prefix(22)))
             _ = try tool("audit", "follow", path, "--once")
             #expect(try cluster.holdfast(["audit", "verify", path]).code == 0)
             let trail = try String(contentsOfFile: path, encoding: .utf8)
@@ -202,33 +200,6 @@ struct SessionCommandTests {
                 #expect(trail.components(separatedBy: text).count == 2, "\(text) in \(trail)")
             }
             #expect(!trail.contains("audit_events_lost"))
-        }
-    }
-
-    @Test("a list of logouts counts its handles across runs, and has a new header when emptied")
-    func emptiedList() async throws {
-        try await TestCluster.with(nodeCount: 1) { cluster in
-            let client = try RawClient(port: cluster.port(of: "n1"), seconds: 30)
-            try client.ask("SESSION CREATE alice")
-            #expect(try client.ask("SESSION REVOKEALL alice") == ["1"])
-            let (list, config) = (cluster.data("list"), cluster.configurationPath)
-            let arguments =
-                ["session", "events", "--handles", "--all", "--config", config]
-                + ["--cursor", cluster.data("cursor")]
-            #expect(try cluster.holdfast(arguments + ["--once"]).text.contains("# follows 0 "))
-            let process = Process()
-            process.executableURL = URL(fileURLWithPath: "/bin/sh")
-            process.arguments =
-                ["-c", #"exec "$@" >>"$0""#, list, NodeProcess.executable("holdfast")] + arguments
-            try process.run()
-            defer { kill(process.processIdentifier, SIGKILL) }
-            for _ in 0..<2 {
-                try await cluster.wait {
-                    let text = (try? String(contentsOfFile: list, encoding: .utf8)) ?? ""
-                    return text.contains(/continued \S+\n# follows 1 handles\n/)
-                }
-                #expect(truncate(list, 0) == 0)
-            }
         }
     }
 

@@ -67,7 +67,7 @@ struct SettingsTests {
             #expect(!findings.contains("systemctl"))
             #expect(
                 findings.matches(of: #/\[(\w+)\] /#).map(\.1)
-                    == "failures tls logouts sessions rules".split(separator: " ")
+                    == "failures tls sessions rules".split(separator: " ")
             )
         }
     }

@@ -126,21 +126,18 @@ def fill_share(cluster: Cluster, shop: Backends, blog: Backends) -> None:
 
 
 def restore(cluster: Cluster, shop: Backends, blog: Backends) -> None:
-    cluster.tool("backup cluster.backup")
     blog.log_out("carol")
-    cluster.add_user("operator", "--role operator")
-    events = "session events --all --once --handles --user operator --password-file operator.password"
-    (cluster.work / "ended").write_text(cluster.tool(events))
+    cluster.tool("backup cluster.backup")
     cluster.wipe()
     # The restored cluster needs a new id.
     cluster.config.write_text(configuration(SETTINGS))
     for node in NODES:
-        cluster.tool(f"restore cluster.backup --revoked ended --node {node} --data data-dir/{node}")
+        cluster.tool(f"restore cluster.backup --keep-sessions --node {node} --data data-dir/{node}")
     cluster.start()
     expect_apart(shop, blog, "alice")
     shop.expect(200, "carol")
     blog.expect(401, "carol")
-    say("restored with every login, and without the logout after the backup")
+    say("restored with every login, and every logout")
 
 
 def main() -> None:

@@ -6,6 +6,7 @@ import sys
 import tempfile
 import time
 
+import backups
 import nodes
 import tool
 
@@ -13,7 +14,7 @@ from harness import Failed, say
 from machines import ELSEWHERE, HOSTS
 
 CHECKS = [nodes.access, nodes.passwords, nodes.first_start, nodes.memory, nodes.erasure, nodes.upgrade,
-          tool.options, tool.doctor, tool.invitations]
+          tool.options, tool.doctor, tool.invitations, backups.disasters]
 
 
 def main() -> int:

@@ -41,7 +41,7 @@ def options(folder: pathlib.Path, _: bool) -> None:
 def doctor(folder: pathlib.Path, _: bool) -> None:
     with Cluster(folder, TLS, count=3) as cluster:
         def findings() -> dict[str, str]:
-            report = json.loads(cluster.tool("doctor --json --waive backup --waive logouts 2>/dev/null", None))
+            report = json.loads(cluster.tool("doctor --json --waive backup 2>/dev/null", None))
             return {finding["check"]: finding["problem"] for finding in report["findings"]}
 
         cluster.start()
@@ -82,8 +82,10 @@ def invitations(folder: pathlib.Path, _: bool) -> None:
         expect("Wrote" not in cluster.run(f"holdfast invite proxy | {join('proxy')}"), "a new invitation changes files")
         expect(not list(folder.glob("m/[pb]*/keys*")), "a machine without a node has the keys")
         cluster.run("holdfast backup backup $(sed -n 's/^CLUSTER=//p' m/backups/cluster.env)")
-        cluster.run(f"holdfast invite backups | {join('backups')}")
-        expect(cluster.tool("users list").count("backups") == 1, "the machine's previous user stays")
+        cluster.refuses("holdfast session list alice $(sed -n 's/^CLUSTER=//p' m/backups/cluster.env)", 1, "permissions")
+        output = cluster.run(f"holdfast invite backups | {join('backups')}")
+        expect("holdfast users remove backups" in output, "join does not name the machine's previous user")
+        cluster.tool("users remove backups")
         cluster.refuses(join("backups", "backups"), 73, "outdated")
 
         files = cluster.run("find m -type f | sort | xargs md5sum")

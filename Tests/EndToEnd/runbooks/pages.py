@@ -14,7 +14,8 @@ Steps = Callable[..., None]
 # Pages whose code is not run here, and why.
 EXCLUDED = {
     "audit": "its commands only read a cluster, and write to the machine's logs",
-    "backup-service": "needs machines with systemd: scripts/package --test disaster runs its commands",
+    "backup#Restore": "needs machines with systemd: scripts/package --test disaster runs its commands",
+    "backup#Set it up": "needs machines with systemd: see scripts/package --test disaster",
     "containers": "needs an image and a container runtime: see scripts/package --test",
     "erasure": "needs unencrypted disks to search: scripts/prove places runs its commands",
     "install": "except 'Start the nodes', needs machines with apt and systemd: see scripts/package --test",

@@ -39,6 +39,17 @@ struct LockTests {
         )
     }
 
+    @Test("after a restore, fencing numbers exceed all that the lost cluster can have issued")
+    mutating func restored() {
+        machine.at(1_000)
+        machine.noteRestore()
+        machine.at(2_000)
+        let fence = machine.time.millisecondsSince1970 * 1_000
+        #expect(lock(1) == .locked(fence: fence, until: .test(12_000)))
+        #expect(unlock(fence) == .integer(1))
+        #expect(lock(2) == .locked(fence: fence + 1, until: .test(12_000)))
+    }
+
     @Test(
         "one caller holds the lock, others get its deadline, and fencing numbers grow"
     )

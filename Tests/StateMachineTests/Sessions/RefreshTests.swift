@@ -105,6 +105,20 @@ struct RefreshTests {
         }
     }
 
+    @Test(
+        "an unknown token is no theft until a restored session has refreshed",
+        arguments: [true, false]
+    )
+    mutating func restored(hasRefreshed: Bool) {
+        logIn()
+        machine.at(minute)
+        machine.noteRestore()
+        machine.at(2 * minute)
+        if hasRefreshed { #expect(pair(refresh(of: 0, to: 1)) == 1) }
+        #expect((machine.apply(.refresh(refresh(of: 7, to: 8))) == .tokenReused) == hasRefreshed)
+        #expect(status(hasRefreshed ? 1 : 0) == .revoked)
+    }
+
     @Test("a tentative refresh ends neither the session nor its newest pair")
     mutating func tentative() {
         func tentative(of old: Int, to next: Int) -> RefreshSession {

@@ -110,7 +110,7 @@ class SimulatedReactor: ReactorHost {
     func recordGroupTime(since start: Instant) {}
     func releaseInBackground(_ command: inout LongCommand?) { command = nil }
     func pass(_ outbox: ReactorCore.Outbox, to reactor: Int) { unexpected() }
-    func beginBackup(_ target: ReplyTarget, _ group: LocalGroup) { unexpected() }
+    func serve(_ step: BackupStep, _ target: ReplyTarget, _ group: LocalGroup) { unexpected() }
 
     private func unexpected(_ name: String = #function) -> Never {
         preconditionFailure("this simulation has no \(name)")

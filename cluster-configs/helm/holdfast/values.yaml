@@ -39,13 +39,12 @@ settings:
   apps: {}
   users: {}
 
-# Backups, and the list of logouts.
+# A backup that is at most a second old.
 backup:
   enabled: true
-  # Change the alert HoldfastBackupOld with it.
-  schedule: "17 * * * *"
+  # Whole backups. There is one each hour, and more under many writes.
   keep: 24
-  # For one backup more than are kept. Choose a class whose volumes do not fail together with those of the nodes.
+  # For three backups more than are kept. Choose a class whose volumes do not fail together with those of the nodes.
   storage: {size: 20Gi, className: ""}
 
 # These two need the Prometheus operator.

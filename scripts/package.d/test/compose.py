@@ -2,6 +2,7 @@
 import json
 import resource
 import shutil
+import time
 from contextlib import closing
 
 import engines
@@ -52,13 +53,13 @@ def three_nodes(paths: Paths) -> Visitors:
         compose("up --wait n2")
     wait_for("the doctor's consent", is_ready_for_production)
     compose("exec -T n1 sh -c", "holdfast backup - | holdfast verify -")
-    tool("backup /var/backups/holdfast --keep 24")
     visitors.visit(logins=0, logouts=10)
-    handle = visitors.ended[-1][0][:22]
-    wait_for("the list of logouts", lambda: handle in compose("exec -T n1 sh -c", "cat /var/backups/holdfast/*.txt"))
+    now = time.time()
+    wait_for("the backup", lambda: json.loads(tool("verify /var/backups/holdfast --json"))["completeUntil"] > now)
     expect(attempt("docker", "compose", "run", "--rm", "restore", cwd=folder).returncode == 1, "a restore runs beside the nodes")
 
-    compose("down")
+    compose("stop n1 n2 n3")
+    compose("rm --force n1 n2")
     run("docker", "volume", "rm", "holdfast_n1", "holdfast_n2")
     compose("create n1 n2 n3")
     compose("run --rm restore")

@@ -66,5 +66,5 @@ def archive(paths: Paths) -> str:
         application.log_in(machine.host.address)
         application.expect_sessions(machine.host.address)
         machine.run("systemctl", "start", "holdfast-backup")
-        machine.run("sh", "-c", "holdfast verify /var/backups/holdfast/*.hfbk")
+        machine.run("holdfast", "verify", "/var/backups/holdfast")
     return "a node runs from /usr/local under systemd, serves a login, and is backed up"

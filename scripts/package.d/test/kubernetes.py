@@ -85,6 +85,8 @@ def chart(cluster: Installation) -> None:
     keys = cluster.paths.work / "keys.yaml"
     keys.write_text(cluster.kubectl("get secret holdfast-keys -o yaml"))
     cluster.back_up_and_log_out()
+    cluster.restore()
+    cluster.back_up_and_log_out()
     expect(helm("uninstall holdfast").returncode == 0, "helm uninstall fails")
     cluster.lose_all_data()
     cluster.kubectl("delete secret holdfast-keys")
@@ -93,13 +95,13 @@ def chart(cluster: Installation) -> None:
     cluster.kubectl("create -f", keys)
     install()
     expect(not cluster.passes("ready"), "an empty cluster serves before the restore")
-    cluster.restore()
+    cluster.restore("--keep-sessions")
 
 
 def drain(cluster: Installation) -> None:
-    """Drains the machine of the list of logouts, unless the application runs there."""
+    """Drains the machine of the backups, unless the application runs there."""
     application = cluster.machine("app=web")
-    machines = [cluster.machine("app.kubernetes.io/name=holdfast-logouts"), "node1", "node2"]
+    machines = [cluster.machine("app.kubernetes.io/name=holdfast-backup"), "node1", "node2"]
     first, second = [each for each in dict.fromkeys([*machines, "node3"]) if each != application]
     run("kubectl", "drain", first, "--delete-emptydir-data", "--timeout", "3m")
     refused = attempt("kubectl", "drain", second, "--delete-emptydir-data", "--timeout", "8s")
@@ -131,8 +133,6 @@ def manifests(cluster: Installation) -> None:
     cluster.kubectl("apply -f", folder / "backups-claim.yaml")
     run("kubectl", "apply", "-k", folder)
     cluster.settle()
-    password = cluster.tool("users add logouts --role operator --quiet")
-    cluster.kubectl("create secret generic holdfast-logouts --from-literal", f"password={password}")
     cluster.visitors.password = cluster.tool("users add web --role app --quiet")
     cluster.start_application()
     with cluster.visitors.load():
@@ -143,4 +143,4 @@ def manifests(cluster: Installation) -> None:
     settings.write_text(f"{text}cluster-id: {uuid.uuid4()}\nauthority-id: {first_id}\n")
     cluster.kubectl("create configmap holdfast-restore --from-literal restore=yes")
     run("kubectl", "apply", "-k", folder)
-    cluster.restore()
+    cluster.restore("--keep-sessions")

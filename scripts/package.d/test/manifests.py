@@ -45,7 +45,7 @@ def check_relations(objects: dict[tuple[str, str], Any]) -> None:
     pods = objects["StatefulSet", "holdfast"]["spec"]
     headless = objects["Service", pods["serviceName"]]["spec"]
     budget = objects["PodDisruptionBudget", "holdfast"]["spec"]
-    job = objects["CronJob", "holdfast-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+    job = objects["Deployment", "holdfast-backup"]["spec"]["template"]
     expect(pods["podManagementPolicy"] == "Parallel", "the first pod would wait for a majority forever")
     expect(headless["clusterIP"] == "None" and headless["publishNotReadyAddresses"], "unready pods would have no names")
     expect(budget["minAvailable"] == pods["replicas"] // 2 + 1, "the disruption budget is not the majority")

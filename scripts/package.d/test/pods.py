@@ -68,30 +68,19 @@ class Installation:
         self.settle()
 
     def back_up_and_log_out(self) -> None:
-        """Takes a backup. Only the list knows of the logouts that follow."""
-        job = f"backup-{secrets.token_hex(4)}"
-        self.kubectl(f"create job {job} --from cronjob/holdfast-backup")
-        self.kubectl(f"wait --for condition=complete job/{job} --timeout 3m")
-        self.kubectl(f"delete job {job}")
+        """Only the log knows of these logouts."""
         self.visitors.visit(logins=0, logouts=20)
         self.visitors.expect_state()
         wait_for("the doctor's consent", lambda: self.passes("doctor"))
-        handles = [session[:22] for session, _ in self.visitors.ended[-20:]]
-
-        def has_listed() -> bool:
-            end = self.kubectl("exec deployment/holdfast-logouts -c logouts -- sh -c", "tail -n 99 /var/backups/holdfast/*.txt")
-            return all(handle in end for handle in handles)
-
-        wait_for("the list", has_listed)
+        now, verify = time.time(), "exec deployment/holdfast-backup -c backup -- holdfast verify /var/backups/holdfast --json"
+        wait_for("the backup", lambda: json.loads(self.kubectl(verify))["completeUntil"] > now)
 
     def lose_all_data(self) -> None:
         """For a removed installation: its pods must end, although each takes a part of the majority."""
         wait_for("the end of the pods", lambda: not any(self.get(f"pod/{name}") for name in NODES), 180)
         self.kubectl("delete pvc", *(f"data-{name}" for name in NODES))
 
-    def restore(self) -> None:
-        run(CONFIGS / "kubernetes/restore.sh", seconds=900)
-        self.kubectl("delete pods -l app=web")
-        self.kubectl("wait --for condition=Ready pod -l app=web --timeout 2m")
+    def restore(self, *flags: str) -> None:
+        run(CONFIGS / "kubernetes/restore.sh", *flags, seconds=900)
         self.visitors.expect_state()
         wait_for("the doctor's consent", lambda: self.passes("doctor"), 180)

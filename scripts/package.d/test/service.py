@@ -43,7 +43,8 @@ def check_restore_by_root(machine: Machine) -> None:
     configuration = (machine.tree / CONFIGURATION).read_text()
     (machine.tree / "etc/holdfast/new.yaml").write_text(re.sub(r"cluster-id: .*", "cluster-id: " + "1" * 32, configuration))
     machine.run("install", "-d", "-o", "holdfast", "-m", "700", "/srv/restored")
-    machine.run("holdfast", "restore", "/root/backup", "--config=/etc/holdfast/new.yaml", "--node=n1", "--data=/srv/restored")
+    options = "--config=/etc/holdfast/new.yaml", "--node=n1", "--data=/srv/restored", "--end-all"
+    machine.run("holdfast", "restore", "/root/backup", *options)
     foreign = machine.run("find", "/srv/restored", "!", "-user", "holdfast")
     expect(not foreign, f"the service cannot use these restored files: {foreign}")
 

@@ -78,8 +78,6 @@ public struct EventPage: Hashable, Sendable {
     public var cursor: EventCursor
     /// The number of shard groups in which the reader fell too far behind and missed events.
     public var lostGroups: Int
-    /// Whether the page lacks the events of other applications.
-    package var isPartial = false
 }
 
 /// Something that happened to a session.
@@ -193,7 +191,6 @@ extension EventPage {
         let map = try ReplyMap(reply, "SESSION EVENTS")
         cursor = EventCursor(rawValue: try map.text("cursor"))
         lostGroups = Int(clamping: try map.number("lost"))
-        isPartial = map.has("partial")
         events = try map.items("events").map { item throws(HoldfastError) in
             try SessionEvent(item)
         }

@@ -3,32 +3,40 @@
 // CUT ensures that the shard group has a current snapshot, and returns the term and index that
 // identify it. READ downloads that snapshot in chunks. The tag identifies the snapshot's file, so
 // that a download does not mix two files: a later file of the same snapshot may be encrypted with
-// another key.
+// another key. LOG returns the entries that follow, for `holdfast backup --follow`.
 
 import HoldfastWire
 
 /// A step of a backup. The numbers are checked only against the range of their type.
 package enum BackupCommand: Hashable, Sendable {
-    /// CUT: ensures that a snapshot covers all writes acknowledged so far.
-    case snapshot(group: UInt16)
+    /// CUT or LOG, which the group's leader answers.
+    case atLeader(group: UInt16, BackupStep)
     /// READ: reads part of a snapshot file.
     case read(group: UInt16, term: UInt64, index: UInt64, offset: UInt64, tag: UInt64?)
     /// DONE: records that a backup is complete.
     case done
-    /// LISTED: tells one node that the list of logouts is current.
-    case listed
+    /// CURRENT: tells one node that the followed backup is current.
+    case current
+    case settings
+}
+
+/// What a backup asks of a leader that has applied all acknowledged entries.
+package enum BackupStep: Hashable, Sendable {
+    case snapshot
+    /// The entries after this one.
+    case log(term: UInt64, index: UInt64)
 }
 
 extension CommandTable {
     static let backup: [CommandRow] = [
-        .init(
+        CommandRow(
             "HOLDFAST BACKUP subcommand [argument...]",
             "Takes and downloads snapshots for a backup.",
             .admin,
             .cluster,
             .report
         ),
-        .init(
+        CommandRow(
             "HOLDFAST BACKUP CUT group",
             "Returns the term and index of a current snapshot.",
             .admin,
@@ -36,7 +44,7 @@ extension CommandTable {
             .report,
             RequestReader.cutBackup
         ),
-        .init(
+        CommandRow(
             "HOLDFAST BACKUP READ group term index offset [tag]",
             "Returns a snapshot's size, its tag, and the chunk at an offset.",
             .admin,
@@ -44,7 +52,7 @@ extension CommandTable {
             .report,
             RequestReader.readBackup
         ),
-        .init(
+        CommandRow(
             "HOLDFAST BACKUP DONE",
             "Records that a backup is complete, for the metric of its age.",
             .admin,
@@ -52,20 +60,41 @@ extension CommandTable {
             .report,
             local: .backup(.done)
         ),
-        .init(
-            "HOLDFAST BACKUP LISTED",
-            "Reports to this node that the list of logouts is current, for the metric of its age.",
-            .app,
+        CommandRow(
+            "HOLDFAST BACKUP LOG group term index",
+            "Returns sealed entries after this one, as far as the leader has them.",
+            .admin,
             .cluster,
             .report,
-            local: .backup(.listed)
+            RequestReader.readLog
         ),
-    ]
+        CommandRow(
+            "HOLDFAST BACKUP SETTINGS",
+            "Returns a checksum of the configuration and the keys, and the sealed configuration.",
+            .admin,
+            .cluster,
+            .report,
+            local: .backup(.settings)
+        ),
+        CommandRow(
+            "HOLDFAST BACKUP CURRENT",
+            "Reports to this node that the followed backup is current, for the metric of its age.",
+            .admin,
+            .cluster,
+            .report,
+            local: .backup(.current)
+        ),
+    ].map { $0.with(.servesBackup) }
 }
 
 extension RequestReader {
     func cutBackup(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        .local(.backup(.snapshot(group: try number(frame, 3))))
+        .local(.backup(.atLeader(group: try number(frame, 3), .snapshot)))
+    }
+
+    func readLog(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
+        let step = BackupStep.log(term: try number(frame, 4), index: try number(frame, 5))
+        return .local(.backup(.atLeader(group: try number(frame, 3), step)))
     }
 
     func readBackup(_ frame: RequestFrame) throws(ErrorReply) -> Operation {

@@ -37,7 +37,7 @@ extension CommandTable {
             .cluster,
             .report,
             local: .members(.list)
-        ),
+        ).with(.servesBackup),
         .init(
             "HOLDFAST MEMBERS ADD group id contact [LEARNER|REPLACES id]",
             "Adds a node to a group.",

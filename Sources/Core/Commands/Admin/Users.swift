@@ -276,7 +276,7 @@ extension UserRole {
         case (_, .node): false
         case (_, .anyone), (_, .user), (.operation, _): true
         case (.check, .checker), (.app, .checker), (.app, .app), (.monitor, .monitor): true
-        case (.check, _), (.app, _), (.monitor, _), (.support, _): false
+        case (.check, _), (.app, _), (.monitor, _), (.support, _), (.backup, _): false
         }
     }
 }

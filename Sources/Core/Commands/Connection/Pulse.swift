@@ -17,6 +17,8 @@ package struct Pulse: Equatable, Sendable {
     }
 
     package var cluster: String
+    /// The cluster from whose backup the node was restored; empty if there is none.
+    package var restoredFrom = ""
     package var node: UInt64
     /// The level of the cluster, as far as the node knows.
     package var level = ClusterLevel.first
@@ -40,6 +42,7 @@ package struct Pulse: Equatable, Sendable {
             .init("level", .number(level.rawValue)), .init("ready", .integer(isReady ? 1 : 0)),
             .init("together", .integer(isTogether ? 1 : 0)), .init("leader", .number(leader)),
             .init("term", .number(term)), .init("members", .array(members)),
+            .init("restored-from", .text(restoredFrom)),
         ])
     }
 
@@ -58,6 +61,9 @@ package struct Pulse: Equatable, Sendable {
         guard case .bulk(let id)? = field("cluster"), case .array(let rows)? = field("members")
         else { return nil }
         self.init(cluster: String(decoding: id, as: UTF8.self), node: number("node"))
+        if case .bulk(let id)? = field("restored-from") {
+            restoredFrom = String(decoding: id, as: UTF8.self)
+        }
         level = ClusterLevel(rawValue: UInt8(clamping: number("level")))
         (isReady, isTogether) = (number("ready") == 1, number("together") == 1)
         (leader, term) = (number("leader"), number("term"))

@@ -128,7 +128,8 @@ extension ReactorCore {
         case .redirect(let leader): route(request, .follows(leader))
         case .again: submit(request)
         case .longRead(let time): readLater(request, in: group, now: time)
-        case .backup: host.beginBackup(request.target, group)
+        case .backup:
+            if case .backup(let step) = request.action { host.serve(step, request.target, group) }
         case .script(let answer, let token): scripts(of: group).receive(answer, token, for: request)
         case .failed(let answer): fail(request, with: answer, group)
         }

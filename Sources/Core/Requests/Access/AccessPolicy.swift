@@ -56,6 +56,8 @@ package struct AccessPolicy: Equatable, Sendable {
 
     /// Returns `nil` if the request may run.
     package func denial(of demand: Demand, for caller: Principal) -> Denial? {
+        var caller = caller
+        if demand.servesBackup, caller.proof == .user(.backup) { caller.proof = .user(.operation) }
         var access = caller.port == .gateway && demand.servesGateway ? .checker : demand.access
         if demand.servesSupport, caller.port != .gateway, caller.proof == .user(.support) {
             access = .user

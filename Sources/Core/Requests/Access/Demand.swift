@@ -33,6 +33,7 @@ package struct Demand: Sendable {
     private(set) var scope = CommandScope.shared
     private(set) var servesGateway = false
     private(set) var servesSupport: Bool
+    private(set) var servesBackup = false
     private(set) var subject = Subject.data
     private(set) var change: Change?
 
@@ -45,6 +46,7 @@ package struct Demand: Sendable {
         scope = command.scope
         servesGateway = command.row.traits.contains(.servesGateway)
         servesSupport = command.row.traits.contains(.servesSupport)
+        servesBackup = command.row.traits.contains(.servesBackup)
     }
 
     init(_ command: CommandSpec, _ operation: Operation) {
@@ -72,7 +74,7 @@ package struct Demand: Sendable {
 extension LocalCommand {
     fileprivate var subject: Demand.Subject {
         switch self {
-        case .transaction, .script, .subscription, .backup(.listed): .data
+        case .transaction, .script, .subscription: .data
         case .authenticate(let credentials): credentials.isClusterLogin ? .node : .users
         case .hello(let hello):
             hello.application != nil || hello.credentials?.isClusterLogin == false ? .users : .node

@@ -128,9 +128,9 @@ extension ClientState {
             return .reply(.ok)
         case .backup(.done):
             return .step(step(recording: SessionEvent(.backupTaken, of: [], by: requester())))
-        case .backup(.snapshot(let number)):
+        case .backup(.atLeader(let number, let part)):
             let slots = host.leaders.slots(ofGroup: Int(try node.group(numbered: number).rawValue))
-            var step = KeyedOperation(slot: slots.lowerBound, action: .backup)
+            var step = KeyedOperation(slot: slots.lowerBound, action: .backup(part))
             // The client reads the snapshot from the node that it asked.
             step.reach = .thisNode
             return .step(step)

@@ -1,4 +1,4 @@
-// Counts the events of places, devices and erasure, and keeps the time of the last backup.
+// Counts the events of places, devices and erasure, and keeps the times of backup and restore.
 // Replicated like `Counters`, from level 4 on.
 
 import Bytes
@@ -11,6 +11,9 @@ package struct Signals: Equatable, Sendable {
     package internal(set) var forgotten: UInt64 = 0
     /// In seconds since 1970; 0 without one. Only the first group has it.
     package internal(set) var lastBackup: UInt64 = 0
+
+    /// Where the data ended from which the cluster was restored. From level 7 on.
+    var restoredAt = MachineTime.zero
 
     /// In the order of the snapshot header.
     var words: [UInt64] { [moved, twoPlaces, newDevices, forgotten, lastBackup] }
@@ -25,8 +28,8 @@ package struct Signals: Equatable, Sendable {
 }
 
 extension StateMachine {
-    /// For a restore: the old cluster's backups lack all that the new one will store.
-    package mutating func forgetLastBackup() { signals.lastBackup = 0 }
+    /// Notes that the old cluster may have gone on. Its backups lack all that the new one stores.
+    package mutating func noteRestore() { (signals.lastBackup, signals.restoredAt) = (0, time) }
 
     /// In Unix seconds; 0 if there was none.
     package var lastBackupDate: UInt64 {

@@ -108,6 +108,9 @@ extension Command {
         case .forget(let forget) where !forget.isInOwnGroup: .latest
         case .revoke, .revokeAll, .forget: databases == .all ? .floor : .latest
         case .sessionKeys(.add(let rule, _)): rule.remember == .zero ? .latest : .floor
+        case .user(.add(let user)), .user(.addTo(_, let user)):
+            user.role == .backup ? .latest : .floor
+        case .user(.change(let change)): change.role == .backup ? .latest : .floor
         default: .floor
         }
     }

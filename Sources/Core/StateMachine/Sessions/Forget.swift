@@ -1,6 +1,6 @@
 // SESSION FORGET: erases what the group's state has about a subject.
 //
-// Its events stay, without their texts: a reader that feeds `restore --revoked` must still get
+// Its events stay, without their texts: a reader of events must still get
 // each ended handle. Tombstones have no subject, so they are found by those events.
 
 import Bytes

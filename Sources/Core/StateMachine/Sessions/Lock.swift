@@ -133,6 +133,11 @@ extension StateMachine {
         if lock.holder == nil, position == 0 || lock.queue.isEmpty {
             if position == 0 { lock.queue.removeFirst() }
             lock.fence += 1
+            // A restored session may have had higher numbers, but fewer than microseconds have
+            // passed.
+            if view.createdAt <= signals.restoredAt {
+                lock.fence = max(lock.fence, min(time.millisecondsSince1970, 1 << 50) * 1_000)
+            }
             let until = time.advanced(by: request.lease)
             lock.holder = SessionLock.Claim(request: request.request, until: until)
             store(lock, in: record, view)

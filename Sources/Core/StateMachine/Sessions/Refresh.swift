@@ -10,8 +10,9 @@
 //     previous    has not arrived: its id is unused   a new pair; the unused one ends
 //     previous    has arrived                         theft
 //     older                                           theft
+//     unknown     is from before a restore            the session ends: the token may be newer
 //
-// The last three rows destroy something, and a request that was stuck in a paused node looks the
+// The last four rows destroy something, and a request that was stuck in a paused node looks the
 // same. So a tentative request only reports that it is such a case (`Dispatcher+Presence`).
 //
 // Processes that share one pair can be suspended at any moment, so the same rows also fit a slow
@@ -159,6 +160,10 @@ extension StateMachine {
         if isRepeat, !(isPrevious && isInGrace) {
             let isTheft = !isPrevious || tokens.isUsed
             if let refusal = refresh.warning(isTheft: isTheft, session) { return .refused(refusal) }
+            if !isPrevious, session.issuedAt <= signals.restoredAt {
+                revoke(record, .restore, at: time)
+                return .notRefreshed(TombstoneView(payload: records.payload(record)).status)
+            }
             if isTheft { return reportTheft(in: record, refresh) }
         }
         if let refusal = checkBinding(of: record, refresh) { return refusal }

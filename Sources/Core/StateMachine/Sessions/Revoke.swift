@@ -199,6 +199,10 @@ extension StateMachine {
     }
 }
 
+extension RevocationNote {
+    package static let restore = RevocationNote(reason: ArraySlice("restore".utf8))
+}
+
 /// Why the cluster itself has ended a session. Its holder may learn that.
 package enum RevocationReason: String, CaseIterable {
     case evicted, reused

@@ -200,6 +200,7 @@ package struct SnapshotDecoder: Sendable {
             machine.applications = try ApplicationTable(from: &body)
             if clusterLevel >= .seventh {
                 machine.keyspace.dateOffset = try DateOffset(from: &body)
+                machine.signals.restoredAt = try body.readTime()
             }
             try machine.keyspace.sessionKeys.restoreHeader(from: &body)
         }

@@ -89,7 +89,10 @@ package struct SnapshotEncoder: Sendable {
             for word in machine.signals.words { body.writeVarint(word) }
             machine.applications.encode(into: &body)
         }
-        if machine.level >= .seventh { body.write(machine.dateOffset.word) }
+        if machine.level >= .seventh {
+            body.write(machine.dateOffset.word)
+            body.writeVarint(machine.signals.restoredAt.millisecondsSince1970)
+        }
         machine.keyspace.sessionKeys.encodeHeader(into: &body)
         stage = .records
     }

@@ -17,9 +17,11 @@ package enum UserRole: UInt8, CaseIterable, Sendable {
     case operation = 4
     /// Finds and ends sessions.
     case support = 5
+    /// Copies the sealed snapshots and log. From level 7 on.
+    case backup = 6
 
     /// Whether the role is for the whole cluster, and not for one application.
-    package var spansCluster: Bool { self == .monitor || self == .operation }
+    package var spansCluster: Bool { self == .monitor || self == .operation || self == .backup }
 
     /// The role's name in requests, replies and events. Replicas store it, so it never changes.
     package var name: String {
@@ -29,6 +31,7 @@ package enum UserRole: UInt8, CaseIterable, Sendable {
         case .monitor: "monitor"
         case .operation: "operator"
         case .support: "support"
+        case .backup: "backup"
         }
     }
 }

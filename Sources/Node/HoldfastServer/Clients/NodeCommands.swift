@@ -10,6 +10,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
 import NodeCore
+import NodeData
 import NodeStorage
 import RaftCore
 import Requests
@@ -82,8 +83,9 @@ struct NodeCommands {
             }
         case .latencies(let names): return reactor.statistics.latencies(of: names)
         case .members(let command): return try start(command)
-        case .backup(.listed):
-            reactor.node.lastLogoutList.store(NodeContext.unixSeconds, ordering: .relaxed)
+        case .backup(.settings): return reactor.settingsForBackup
+        case .backup(.current):
+            reactor.node.backupCurrentAt.store(NodeContext.unixSeconds, ordering: .relaxed)
             return .ok
         case .backup(.read(let number, let term, let index, let offset, let tag)):
             let group = try reactor.view.group(numbered: number)
@@ -99,7 +101,7 @@ struct NodeCommands {
             Authentication(connection).check(hello) {
                 answer($0.map(RESPValue.error) ?? reply(to: hello))
             }
-        case .select, .transaction, .script, .backup(.snapshot), .backup(.done):
+        case .select, .transaction, .script, .backup(.atLeader), .backup(.done):
             preconditionFailure("`ClientState` starts these")
         }
         return nil
@@ -109,6 +111,7 @@ struct NodeCommands {
         let (node, groups) = (reactor.node, reactor.node.board.snapshot())
         var pulse = Pulse(cluster: node.configuration.cluster.text, node: node.id.rawValue)
         pulse.level = reactor.view.level
+        pulse.restoredFrom = node.admissions.restored?.backup?.cluster ?? ""
         pulse.isReady =
             node.notMemberReason == nil && !node.board.isStopping
             && reactor.view.access.stage == .member

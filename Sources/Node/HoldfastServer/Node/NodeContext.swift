@@ -55,8 +55,10 @@ final class NodeContext: Sendable {
     /// How far the host's clock is ahead of most others.
     let clockOffsetSeconds = Atomic(0)
     let clockDisputeSeconds = Atomic(0)
-    /// See `NodeReport.lastLogoutList`.
-    let lastLogoutList = Atomic<UInt64>(0)
+    /// See `NodeReport.backupCurrentAt`.
+    let backupCurrentAt = Atomic<UInt64>(0)
+    /// The configuration file as it was last loaded; `nil` for a pipe.
+    let configurationText = NIOLockedValueBox<String?>(nil)
     let memoryWatch = NIOLockedValueBox(MemoryWatch())
     /// Answers HOLDFAST REPORT; `nil` until the node has started.
     let diagnosis = NIOLockedValueBox<Diagnosis?>(nil)

@@ -39,6 +39,14 @@ final class NodeReload: Sendable {
         self.reactors = reactors
         self.http = http
         latest = NIOLockedValueBox(context.configuration)
+        keepText()
+    }
+
+    private func keepText() {
+        guard FileStatus(options.path)?.isRegular == true,
+            let text = try? ClusterConfiguration.read(options.path)
+        else { return }
+        context.configurationText.withLockedValue { $0 = text }
     }
 
     /// May be slow if an external command supplies the keys.
@@ -108,6 +116,7 @@ final class NodeReload: Sendable {
             )
             return false
         }
+        keepText()
         let old = latest.withLockedValue { exchange(&$0, with: new) }
         var changed = new.differences(from: old, for: context.localNode.name).filter(Self.isLive)
         // The lower of the two levels holds for the report.

@@ -57,9 +57,9 @@ struct Metrics {
             report.lastBackup
         )
         output.gauge(
-            "holdfast_last_logout_list_timestamp_seconds",
-            "Time at which this node last learned that the list of logouts is current, or 0.",
-            report.lastLogoutList
+            "holdfast_backup_current_timestamp_seconds",
+            "Time at which this node last learned that the followed backup is current, or 0.",
+            report.backupCurrentAt
         )
         output.gauge(
             "holdfast_config_last_reload_successful",

@@ -73,7 +73,7 @@ extension NodeContext {
         report.loggedSecondsAhead = groups.reduce(0) { max($0, $1.secondsAhead) }
         report.loggedSecondsBehind = groups.reduce(0) { max($0, -$1.secondsAhead) }
         report.lastBackup = groups[0].lastBackup
-        report.lastLogoutList = lastLogoutList.load(ordering: .relaxed)
+        report.backupCurrentAt = backupCurrentAt.load(ordering: .relaxed)
         report.imports = Set(groups.flatMap(\.imports)).sorted()
         for status in groups { report.add(status) }
         let applications = users.applications

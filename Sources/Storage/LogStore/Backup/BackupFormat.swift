@@ -6,6 +6,7 @@
 //                2 bytes   number of groups
 //                8 bytes   start of the backup, milliseconds since 1970
 //                4 bytes   CRC-32C of the header so far
+//     settings   a `BackupFrame` with the configuration (`BackupSeal`); only in version 3
 //     group      2 bytes   number: they are in order, from 0
 //     (each)     16 bytes  term and index of the snapshot's position
 //                8 bytes   length of the snapshot file
@@ -27,6 +28,8 @@ package struct BackupHeader: Hashable, Sendable {
     /// acknowledged before then. For data salvaged from a stopped node, this is the earliest time
     /// of its state machines that have sessions instead.
     package var takenAt: UInt64
+    /// The sealed configuration; `nil` in version 2.
+    package var settings: [UInt8]?
 
     package init(cluster: ClusterID, groupCount: Int, takenAt: UInt64) {
         self.cluster = cluster
@@ -44,23 +47,22 @@ struct BackupPart: Hashable {
 
 enum BackupFormat {
     private static let magic = Array("hfbk".utf8)
-    static let version: UInt8 = 2
     static let headerBytes = 35
     static let partBytes = 30
 
     static func encode(_ header: BackupHeader) -> [UInt8] {
         var writer = ByteWriter(capacity: headerBytes)
         writer.write(magic)
-        writer.write(version)
+        writer.write(UInt8(header.settings == nil ? 2 : 3))
         writer.write(header.cluster.high)
         writer.write(header.cluster.low)
         writer.write(UInt16(header.groupCount))
         writer.write(header.takenAt)
         writer.write(CRC32C.checksum(writer.bytes))
-        return writer.bytes
+        return writer.bytes + (header.settings.map(BackupFrame.encode) ?? [])
     }
 
-    /// Decodes the header of a backup.
+    /// Decodes the header of a backup. Its settings are empty if they follow.
     static func header(_ bytes: [UInt8]) throws(DecodeError) -> BackupHeader {
         var start = ByteReader(bytes)
         guard try start.readBytes(count: magic.count) == magic[...] else {
@@ -69,13 +71,15 @@ enum BackupFormat {
         var reader = try ByteReader(checked: bytes[...])
         _ = try reader.readBytes(count: magic.count)
         let version = try reader.readUInt8()
-        guard version == Self.version else { throw .unknownTag(version) }
+        guard version == 2 || version == 3 else { throw .unknownTag(version) }
         let cluster = ClusterID(high: try reader.readUInt64(), low: try reader.readUInt64())
         let groupCount = Int(try reader.readUInt16())
         guard (1...Limits.groupsMax).contains(groupCount) else { throw .tooLarge(groupCount) }
         let takenAt = try reader.readUInt64()
         try reader.expectEnd()
-        return BackupHeader(cluster: cluster, groupCount: groupCount, takenAt: takenAt)
+        var header = BackupHeader(cluster: cluster, groupCount: groupCount, takenAt: takenAt)
+        if version == 3 { header.settings = [] }
+        return header
     }
 
     static func encode(_ part: BackupPart) -> [UInt8] {
@@ -102,6 +106,48 @@ enum BackupFormat {
             position: LogPosition(term: term, index: index),
             byteCount: byteCount
         )
+    }
+}
+
+/// Bytes with checksums: length u32 | its CRC-32C | the bytes | their CRC-32C.
+enum BackupFrame {
+    static let headBytes = 8
+
+    static func encode(_ body: [UInt8]) -> [UInt8] {
+        var writer = ByteWriter(capacity: body.count + 12)
+        writer.write(UInt32(body.count))
+        writer.write(CRC32C.checksum(writer.bytes))
+        writer.write(body)
+        writer.write(CRC32C.checksum(body))
+        return writer.bytes
+    }
+
+    /// Returns the number of bytes that follow a frame's head.
+    static func length(after head: [UInt8]) throws(DecodeError) -> Int {
+        guard head.count == headBytes else { throw .truncated }
+        var reader = try ByteReader(checked: head[...])
+        let length = Int(try reader.readUInt32())
+        guard length <= 2 * Limits.rowBytesMax else { throw .tooLarge(length) }
+        return length + 4
+    }
+
+    /// Reads the frame at `offset`, and advances that.
+    static func read(_ file: ReadableFile, at offset: inout UInt64) throws(LogStoreError)
+        -> ByteReader
+    {
+        do {
+            let count = try length(after: file.read(at: offset, count: headBytes))
+            let bytes = try file.read(at: offset + UInt64(headBytes), count: count)
+            guard bytes.count == count else { throw DecodeError.truncated }
+            let body = try ByteReader(checked: bytes[...])
+            offset += UInt64(headBytes + count)
+            return body
+        } catch {
+            throw error as? LogStoreError
+                ?? .damage(
+                    .backup(file: file.path, offset: offset, error as? DecodeError ?? .truncated)
+                )
+        }
     }
 }
 

@@ -9,7 +9,7 @@ package import Sealing
 package final class BackupReader {
     package let header: BackupHeader
     private let file: ReadableFile
-    private let keys: SealingKeys?
+    let keys: SealingKeys?
     private let parts: [(part: BackupPart, start: UInt64)]
 
     /// Throws `LogStoreError.damage` if the file's headers do not describe exactly one snapshot of
@@ -33,19 +33,26 @@ package final class BackupReader {
         self.file = file
         self.keys = keys
         let start = try Self.bytes(of: file, at: 0, count: BackupFormat.headerBytes)
+        var (header, offset): (BackupHeader, UInt64)
         do {
-            header = try BackupFormat.header(start)
+            (header, offset) = (try BackupFormat.header(start), UInt64(start.count))
         } catch {
             throw .damage(.backup(file: file.path, offset: 0, error))
         }
-        parts = try Self.parts(of: file, groupCount: header.groupCount)
+        if header.settings != nil {
+            var frame = try BackupFrame.read(file, at: &offset)
+            header.settings = Array(frame.readRest())
+        }
+        self.header = header
+        parts = try Self.parts(of: file, from: offset, groupCount: header.groupCount)
     }
 
     private static func parts(
         of file: ReadableFile,
+        from start: UInt64,
         groupCount: Int
     ) throws(LogStoreError) -> [(BackupPart, UInt64)] {
-        var offset = UInt64(BackupFormat.headerBytes)
+        var offset = start
         var parts: [(BackupPart, UInt64)] = []
         for number in 0..<groupCount {
             let bytes = try bytes(of: file, at: offset, count: BackupFormat.partBytes)
@@ -81,9 +88,20 @@ package final class BackupReader {
 
     package var byteCount: UInt64 { file.byteCount }
 
-    /// Returns the position of the group's snapshot.
-    package func position(of group: GroupID) -> LogPosition {
-        parts[Int(group.rawValue)].part.position
+    /// The positions of the groups' snapshots.
+    package var positions: [LogPosition] { parts.map(\.part.position) }
+
+    /// Returns the cluster's configuration, and whether the keys vouch for it.
+    package func configuration() throws(LogStoreError) -> (text: String, isSealed: Bool)? {
+        guard let settings = header.settings else { return nil }
+        let (entries, isSealed) = try BackupSeal(header.cluster, keys ?? .none).open(
+            settings[...],
+            of: GroupID(.max),
+            in: file.path,
+            at: 0
+        )
+        guard case .command(let text)? = entries.first?.content else { return nil }
+        return (String(decoding: text, as: UTF8.self), isSealed)
     }
 
     /// Passes the sections of a group's snapshot to `body` in order. Throws `LogStoreError.damage`

@@ -86,6 +86,12 @@ struct BackupStream {
         let start = try copyNext(BackupFormat.headerBytes)
         var count = UInt64(start.count)
         guard let header = try? BackupFormat.header(start) else { return count }
+        if header.settings != nil {
+            let head = try copyNext(BackupFrame.headBytes)
+            count += UInt64(
+                try head.count + copyNext((try? BackupFrame.length(after: head)) ?? 0).count
+            )
+        }
         for _ in 0..<header.groupCount {
             let fields = try copyNext(BackupFormat.partBytes)
             count += UInt64(fields.count)

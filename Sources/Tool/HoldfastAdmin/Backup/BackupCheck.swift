@@ -1,7 +1,6 @@
 // Checks a backup for `holdfast verify`: decrypts and loads every group as a restore does, one at a
 // time, and creates no data directory.
 
-import ClusterConfig
 package import ClusterStatus
 import LogStore
 package import NodeBasics
@@ -16,7 +15,10 @@ package struct BackupCheck: Sendable {
     package var cluster: String { header.cluster.text }
     package var taken: CreationTime { header.taken }
     package var groupCount: Int { header.groupCount }
+    package let completeUntil: CreationTime
     package let byteCount: UInt64
+    /// Without keys, only a directory's checksums are read.
+    package let isLoaded: Bool
     package private(set) var sessions = 0
     package private(set) var values = 0
 
@@ -26,19 +28,27 @@ package struct BackupCheck: Sendable {
         keys source: KeySource?,
         progress: BackupRun.Progress
     ) throws(StartError) {
-        let ring = try AtRest(source: source, seals: false).loadKeys().ring
+        isLoaded = source != nil || !BackupDirectory.holdsOnlyBackups(input.name)
+        let backup = try isLoaded ? input.open(keys: source, oldKeys: []) : input.open(keys: nil)
+        (header, completeUntil) = (backup.header, backup.completeUntil)
+        byteCount = backup.snapshots.byteCount + (backup.log?.byteCount ?? 0)
+        if let gap = backup.gap {
+            throw .reason(.damage("\(gap), so the data is complete only until \(completeUntil)"))
+        }
         do {
-            let backup = try input.open(ring, of: source, oldKeys: [])
-            header = backup.header
-            byteCount = backup.byteCount
+            if isLoaded { _ = try backup.snapshots.configuration() }
             for number in 0..<groupCount {
                 progress("groups read", number, groupCount)
-                let gauges = try backup.stateMachine(of: GroupID(UInt16(number))).gauges
+                guard isLoaded else {
+                    try backup.snapshots.sections(of: GroupID(UInt16(number))) { _ in }
+                    continue
+                }
+                let gauges = try backup.stateMachine(of: number).gauges
                 sessions += gauges.sessions
                 values += gauges.values
             }
         } catch {
-            throw input.failure(error)
+            throw BackupInput.failure(error, in: input.name)
         }
     }
 

@@ -1,12 +1,11 @@
-// Names and deletes the files of `holdfast backup DIRECTORY --keep COUNT`.
+// Names, finds and deletes the files of `holdfast backup DIRECTORY`.
 //
 //     holdfast-CLUSTER-20261220T080000.000Z.hfbk    a backup, and when it began
 //     THE SAME.unfinished-PID                       left by a run that was killed
-//     holdfast-logouts-2026-12-20.txt               a part of the list for `restore --revoked`,
-//                                                   which holdfast-logouts.service writes
+//     holdfast-CLUSTER-0000000001.hflog             a part of the log, with `--follow`
 //
 // It deletes only after a new backup is complete and durable. It must never delete that backup,
-// count an incomplete one, or touch a file with another name, a link, or another cluster's file.
+// count an incomplete one, or delete a file with another name, a link, or another cluster's file.
 
 package import ClusterStatus
 import FoundationEssentials
@@ -27,8 +26,6 @@ package struct BackupDirectory {
 
     /// An unfinished file of this age belongs to no running backup, also of another machine.
     private static let abandonedAfter: TimeInterval = 86_400
-    /// Enough for the first header of a list of logouts.
-    private static let listHeaderBytes = 256
 
     private let path: String
     private let cluster: String
@@ -44,24 +41,91 @@ package struct BackupDirectory {
         self.now = now
     }
 
+    private static func names(in path: String) throws(LogStoreError) -> [String] {
+        do {
+            return try FileManager.default.contentsOfDirectory(atPath: path).sorted()
+        } catch {
+            throw .io(call: "listing of \(path)", reason: String(cString: strerror(errno)))
+        }
+    }
+
+    private static func isOurs(_ name: String) -> Bool {
+        name.hasSuffix(".hfbk") || name.hasSuffix(".hflog")
+    }
+
     /// Whether a directory has backups, and no log of a node.
     package static func holdsOnlyBackups(_ path: String) -> Bool {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
-        return !names.contains("log.db")
-            && names.contains { $0.utf8.suffix(5).elementsEqual(".hfbk".utf8) }
+        let names = (try? names(in: path)) ?? []
+        return !names.contains("log.db") && names.contains(where: isOurs)
+    }
+
+    /// Opens the newest backup and the log after it. Throws `StartError` or `LogStoreError`.
+    static func open(_ path: String, keys: SealingKeys?) throws -> OpenBackup {
+        let names = try names(in: path).filter(isOurs)
+        var (newest, clusters): (BackupReader?, [String: String]) = (nil, [:])
+        for name in names where name.hasSuffix(".hfbk") {
+            let backup = try BackupReader(path: "\(path)/\(name)", keys: keys)
+            clusters[name] = backup.header.cluster.text
+            // The clock that has named the files may have been set back.
+            if backup.entryCount >= newest?.entryCount ?? 0 { newest = backup }
+        }
+        guard let newest else { throw StartError.reason(.usage("\(path) has no backup")) }
+        let own = Self(path, cluster: newest.header.cluster.text, at: Date())
+        if let name = names.first(where: {
+            clusters[$0] != own.cluster && own.number(ofLog: $0) == nil
+        }) {
+            throw StartError.reason(
+                .usage(
+                    "\(own.path + name) does not belong to cluster \(own.cluster), as other "
+                        + "files there do. Move the files of one cluster away"
+                )
+            )
+        }
+        let log = try BackupLog(
+            names.filter { clusters[$0] == nil }.map { own.path + $0 },
+            after: newest
+        )
+        return OpenBackup(name: path, snapshots: newest, log: log)
+    }
+
+    /// Moves the files of other clusters, or else all, to a new folder. Returns its path.
+    func putAside(all: Bool) throws(LogStoreError) -> String? {
+        let moved = try Self.names(in: path).filter {
+            Self.isOurs($0) && (all || !$0.hasPrefix("holdfast-\(cluster)-"))
+        }
+        guard !moved.isEmpty else { return nil }
+        let folder = path + "before-" + stamp(now)
+        mkdir(folder, 0o700)
+        for name in moved where rename(path + name, "\(folder)/\(name)") != 0 {
+            throw .io(call: "moving \(name) to \(folder)", reason: String(cString: strerror(errno)))
+        }
+        return folder
+    }
+
+    /// The numbers of the log's files, in order.
+    var logs: [Int] { ((try? Self.names(in: path)) ?? []).compactMap(number(ofLog:)) }
+
+    func path(ofLog number: Int) -> String {
+        path + "holdfast-\(cluster)-\(String(10_000_000_000 + number).dropFirst()).hflog"
+    }
+
+    private func number(ofLog name: String) -> Int? {
+        Self.matches(name.utf8, "holdfast-\(cluster)-##########.hflog")
+            ? Int(name.dropLast(6).suffix(10)) : nil
     }
 
     /// The path for the new backup.
     package var newBackup: String { path + name(at: now) }
 
     /// Returns a backup's name. The names sort by time.
-    private func name(at time: Date) -> String {
-        let style = Date.ISO8601FormatStyle(
+    private func name(at time: Date) -> String { "holdfast-\(cluster)-\(stamp(time)).hfbk" }
+
+    private func stamp(_ time: Date) -> String {
+        Date.ISO8601FormatStyle(
             dateSeparator: .omitted,
             timeSeparator: .omitted,
             includingFractionalSeconds: true
-        )
-        return "holdfast-\(cluster)-\(style.format(time)).hfbk"
+        ).format(time)
     }
 
     /// Returns whether the name is `pattern` with a digit for each `#`.
@@ -75,15 +139,13 @@ package struct BackupDirectory {
 
     // MARK: Deleting
 
-    /// Deletes all backups except `newBackup` and the newest before it, `count` in all, and the
-    /// files that these do not need.
+    /// Deletes all backups except `newBackup` and the newest before it, `count` in all.
     package func prune(keeping count: Int) -> Pruning {
         var result = Pruning()
         let names: [String]
-        var oldestKept: CreationTime
         do {
-            oldestKept = try header(of: name(at: now)).taken
-            names = try FileManager.default.contentsOfDirectory(atPath: path).sorted()
+            _ = try header(of: name(at: now))
+            names = try Self.names(in: path)
         } catch {
             return Pruning(problems: ["no old backup was deleted: \(error)"])
         }
@@ -94,19 +156,13 @@ package struct BackupDirectory {
         // displace all recent backups.
         for older in backups.reversed() where older < name(at: now) {
             do {
-                let header = try header(of: older)
-                guard header.cluster.text == cluster else { continue }
-                if kept < count {
-                    kept += 1
-                    oldestKept = min(oldestKept, header.taken)
-                } else {
-                    obsolete.append(older)
-                }
+                guard try header(of: older).cluster.text == cluster else { continue }
+                if kept < count { kept += 1 } else { obsolete.append(older) }
             } catch {
                 result.problems.append("\(older) is neither counted nor deleted: \(error)")
             }
         }
-        for name in obsolete + lists(in: names, before: oldestKept) {
+        for name in obsolete {
             if unlink(path + name) == 0 {
                 result.deleted.append(name)
             } else if errno != ENOENT {
@@ -133,18 +189,8 @@ package struct BackupDirectory {
         return Self.matches(file.utf8, pattern + digits) && isRegularFile(file)
             && file < name(at: now - Self.abandonedAfter)
     }
+}
 
-    /// Returns the parts of the list of logouts that no backup from `time` on needs: those before
-    /// the last part with which `restore` lets the list begin.
-    private func lists(in names: [String], before time: CreationTime) -> [String] {
-        let parts: [(name: String, start: CreationTime)] = names.compactMap { name in
-            guard Self.matches(name.utf8, "holdfast-logouts-####-##-##.txt"), isRegularFile(name),
-                let bytes = try? DurableFile.read(path + name, bytesMax: Self.listHeaderBytes),
-                let start = EndedSessions.start(of: bytes, in: cluster)
-            else { return nil }
-            return (name, start)
-        }
-        // Within the second of the backup, the order is unknown.
-        return parts.prefix(parts.lastIndex { $0.start < time } ?? 0).map(\.name)
-    }
+extension BackupReader {
+    fileprivate var entryCount: UInt64 { positions.reduce(0) { $0 &+ $1.index.rawValue } }
 }

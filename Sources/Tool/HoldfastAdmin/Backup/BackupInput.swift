@@ -1,14 +1,10 @@
-// Opens the backup that `holdfast restore` or `holdfast verify` reads: a file or standard input,
-// with all keys that may decrypt it.
+// Opens the backup that `holdfast restore` or `holdfast verify` reads: a file, a directory or
+// standard input, with all keys that may decrypt it.
 
-import ClusterConfig
 import Glibc
 import LogStore
-import NodeBasics
-import NodeData
-import RaftCore
-import Sealing
-import StateMachine
+package import NodeBasics
+package import Sealing
 
 package struct BackupInput {
     /// The argument that means standard input or standard output.
@@ -22,12 +18,31 @@ package struct BackupInput {
     /// The backup's name in messages.
     package var name: String { file == Self.pipe ? "standard input" : file }
 
-    /// Opens the backup, and checks that it is complete. `ring` has the keys of `source`, and
-    /// `oldKeys` names further keys files. Throws `StartError` or `LogStoreError`.
-    func open(_ ring: KeyRing?, of source: KeySource?, oldKeys: [String]) throws -> BackupReader {
-        var old = try Self.read(oldKeys)
-        if case .file(let path) = source { old += RemovedKeys(of: path).readable() }
-        let keys = SealingKeys(ring, seals: false, oldRings: old)
+    /// Opens the backup, and checks that it is complete. `oldKeys` names further keys files.
+    package func open(keys source: KeySource?, oldKeys: [String]) throws(StartError) -> OpenBackup {
+        var rings = try Self.read(oldKeys)
+        do {
+            if let source { rings.append(try source.read()) }
+        } catch {
+            throw .reason(FatalReason(error))
+        }
+        if case .file(let path) = source { rings += RemovedKeys(of: path).readable() }
+        return try open(keys: SealingKeys(nil, seals: false, oldRings: rings))
+    }
+
+    /// Without keys, only the checksums can be read.
+    func open(keys: SealingKeys?) throws(StartError) -> OpenBackup {
+        do {
+            if file != Self.pipe, access(file + "/", F_OK) == 0 {
+                return try BackupDirectory.open(file, keys: keys)
+            }
+            return OpenBackup(name: name, snapshots: try openFile(keys), log: nil)
+        } catch {
+            throw Self.failure(error, in: name)
+        }
+    }
+
+    private func openFile(_ keys: SealingKeys?) throws -> BackupReader {
         guard file != Self.pipe else {
             guard isatty(STDIN_FILENO) == 0 else {
                 throw StartError.reason(
@@ -59,36 +74,20 @@ package struct BackupInput {
     }
 
     /// Converts an error that occurred while the backup was used.
-    func failure(_ error: any Error) -> StartError {
+    static func failure(_ error: any Error, in name: String) -> StartError {
         switch error {
         case LogStoreError.missingKey(let key, _):
             .reason(
                 .configuration(
-                    "\(name) is sealed with the key \(key), which the configuration's keys lack: "
+                    "\(name) is sealed with the key \(key), which this machine's keys lack: "
                         + "pass --keys with a file that has it. 'holdfast keys remove' has kept it "
                         + "as \(RemovedKeys(of: "FILE").path(of: key)), if it was removed"
                 )
             )
         case let error as LogStoreError: .reason(FatalReason(error))
         case let error as StartError: error
+        case let error as SetupError: .reason(error.reason)
         default: .reason(.disk("\(error)"))
         }
-    }
-}
-
-extension BackupReader {
-    /// Decrypts and decodes the state of a group.
-    func stateMachine(of group: GroupID) throws(LogStoreError) -> StateMachine {
-        try StateMachine.load(
-            from: { (consume) throws(LogStoreError) in try self.sections(of: group, consume) },
-            invalid: { self.invalid(group, $0) }
-        )
-    }
-}
-
-extension BackupHeader {
-    /// When the backup was taken; 1970 if the time is invalid.
-    var taken: CreationTime {
-        CreationTime(unixSeconds: Int64(clamping: takenAt / 1_000)) ?? CreationTime(unixSeconds: 0)!
     }
 }

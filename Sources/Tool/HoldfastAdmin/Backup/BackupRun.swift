@@ -21,6 +21,13 @@ package enum BackupError: Error {
     /// The file cannot be written, the data is not a valid backup, or the configuration is from
     /// another cluster.
     case reason(FatalReason)
+
+    var message: String {
+        switch self {
+        case .cluster(let text): text
+        case .reason(let reason): reason.message
+        }
+    }
 }
 
 package struct BackupRun {
@@ -45,11 +52,12 @@ package struct BackupRun {
 
     /// Writes the backup to `path`, which must not exist. Returns its size in bytes.
     package func run(to path: String) async throws(BackupError) -> UInt64 {
-        let header = BackupHeader(
+        var header = BackupHeader(
             cluster: cluster.id,
             groupCount: cluster.groupCount,
             takenAt: UInt64(max(0, time(nil))) * 1_000
         )
+        header.settings = await cluster.settingsForBackup()?.sealed
         let writer: BackupWriter
         do {
             writer = try BackupWriter(path: path, header)
@@ -280,5 +288,16 @@ package struct BackupRun {
         } catch {
             throw .cluster("\(error)")
         }
+    }
+}
+
+extension KnownCluster {
+    /// Returns `nil` if no node answers, or the cluster's level is too low.
+    func settingsForBackup() async -> (checksum: Int64, sealed: [UInt8])? {
+        guard case .array(let parts)? = try? await administer(["BACKUP", "SETTINGS"]),
+            parts.count == 2,
+            case (.integer(let checksum), .bulk(let sealed)) = (parts[0], parts[1])
+        else { return nil }
+        return (checksum, Array(sealed))
     }
 }

@@ -11,7 +11,7 @@
 //     # ...                          a comment
 //
 // A handle (`SessionHandle`) is the non-secret part of a session id. A run is one execution of
-// `holdfast session events --handles`, which writes the list.
+// the writer, which earlier releases had.
 //
 // If a line is skipped by mistake, an ended session becomes valid again. A line that cannot be
 // interpreted therefore fails the whole list, and the error gives its line number. The exception is
@@ -201,39 +201,6 @@ package struct EndedSessions: Hashable, Sendable {
         if words[3] == Start.Kind.new.rawValue || isFirst { noteGap(before: start) }
     }
 
-    /// Returns the line after a header, by which a missing part of the list is noticed.
-    package static func countComment(_ count: Int) -> String { "# follows \(count) handles" }
-
-    /// Returns the first line that `session events --handles` writes. `start` is `nil` if no
-    /// earlier event is missing.
-    package static func headerComment(
-        cluster: String,
-        _ start: (kind: Start.Kind, time: CreationTime)?
-    ) -> String {
-        "# cluster \(cluster)" + (start.map { " \($0.kind.rawValue) \($0.time)" } ?? "")
-    }
-
-    /// Returns the time from which a list that begins with these bytes has all events of `cluster`;
-    /// `nil` unless its first line is a complete header of that cluster.
-    static func start(of beginning: [UInt8], in cluster: String) -> CreationTime? {
-        let lineEnds = "\r\n".utf8
-        let line = beginning.drop(while: lineEnds.contains).prefix { !lineEnds.contains($0) }
-        let words = line.split(separator: UInt8(ascii: " ")).map {
-            String(decoding: $0, as: UTF8.self)
-        }
-        guard line.endIndex < beginning.count, words.starts(with: ["#", "cluster", cluster]) else {
-            return nil
-        }
-        if words.count == 3 { return CreationTime(unixSeconds: 0) }
-        return words.count == 5 ? CreationTime(words[4]) : nil
-    }
-
-    /// Returns the line that says that all sessions which ended before `time` are above it. It is a
-    /// comment, so that scripts skip it.
-    package static func completenessComment(until time: CreationTime) -> String {
-        "# complete until \(time)"
-    }
-
     /// Returns the time up to which the list is known to be complete for `cluster`; `nil` if it
     /// does not say, as a list of an application or of an earlier release.
     package func completeUntil(in cluster: String) -> CreationTime? { completeTimes[cluster] }
@@ -267,8 +234,7 @@ extension EndedSessions.Problem: CustomStringConvertible {
                 + "truncated there, sessions that ended later are missing: use a complete "
                 + "one, or --end-all"
         case .noHandle(let line, isLast: false):
-            "line \(line) does not begin with a session's handle. 'holdfast session events "
-                + "--handles' writes such lines"
+            "line \(line) does not begin with a session's handle"
         case .severalHandles(let line):
             "line \(line) has more than one handle: write each on a separate line"
         case .truncatedWord(let line):
@@ -284,7 +250,7 @@ extension EndedSessions.Problem: CustomStringConvertible {
                 + "remove the line to accept that"
         case .empty:
             "it contains no handle, so no session would be ended. If none has ended since the "
-                + "backup, leave out --revoked"
+                + "backup, pass --keep-sessions instead"
         case .otherCluster(let cluster):
             "it is the list of another cluster; the backup is from cluster \(cluster)"
         case .startsLate(let line, let start, let taken):

@@ -1,14 +1,12 @@
 // Creates a node's data directory for a new cluster from a backup. Run it for each node with the
-// same file and options: the replicated data is then identical on all nodes, so that they form a
+// same backup and options: the replicated data is then identical on all nodes, so that they form a
 // cluster when they start.
 //
-//     the whole backup is read     a damaged one is refused before anything is written
 //     a folder in DIR is filled    each group's snapshot, with the members of the configuration;
 //                                  an empty one if `replicas` places the group on other nodes
-//     its files move to DIR        a crash before the last one leaves nothing that could start
+//     its files move to DIR        a crash or damage before that leaves nothing that could start
 //
-// The new cluster needs a new id: otherwise the old and new clusters would accept each other's
-// nodes as members. A restore must never write into a directory that is not empty.
+// A restore must never write into a directory that is not empty, or revive a session unasked.
 
 import Bytes
 package import ClusterConfig
@@ -25,12 +23,14 @@ import Sealing
 import StateMachine
 
 package struct Restore {
-    /// The sessions of the backup to end before the cluster starts.
-    package enum Ending: Sendable {
-        case none
-        /// The sessions that ended after the backup was taken.
-        case listed(EndedSessions)
-        case all
+    /// What the operator has said about the sessions that may have ended after the backup.
+    package struct Ending: Sendable {
+        package var endsAll = false
+        package var list: EndedSessions?
+        /// Whether the others stay, even if some may have ended.
+        package var keepsOthers = false
+
+        package init() {}
     }
 
     /// The result of a restore.
@@ -60,10 +60,8 @@ package struct Restore {
 
     package typealias Progress = (_ what: String, _ done: Int, _ total: Int) -> Void
 
-    private let input: BackupInput
-    private var file: String { input.name }
-    /// Keys files for reading the backup, besides the configuration's.
-    private let oldKeys: [String]
+    private let backup: OpenBackup
+    private var file: String { backup.name }
     private let configuration: ClusterConfiguration
     private let node: NodeConfiguration
     private let directory: String
@@ -76,8 +74,7 @@ package struct Restore {
     private let progress: Progress
 
     package init(
-        file: String,
-        oldKeys: [String] = [],
+        _ backup: OpenBackup,
         configuration: ClusterConfiguration,
         node: NodeConfiguration,
         directory: String,
@@ -85,20 +82,16 @@ package struct Restore {
         splitsGroups: Bool = false,
         progress: @escaping Progress
     ) {
-        input = BackupInput(file)
-        self.oldKeys = oldKeys
+        self.backup = backup
         self.configuration = configuration
         self.node = node
         self.directory = directory
         self.ending = ending
         self.splitsGroups = splitsGroups
-        if case .listed(let list) = ending {
-            let groupCount = configuration.groupCount
-            ended = Dictionary(grouping: Set(list.ids).sorted()) { id in
-                GroupID(UInt16(HashSlot.group(of: id.handle.slot, groupCount: groupCount)))
-            }
-        } else {
-            ended = [:]
+        ended = Dictionary(grouping: Set(ending.list?.ids ?? []).sorted()) { id in
+            GroupID(
+                UInt16(HashSlot.group(of: id.handle.slot, groupCount: configuration.groupCount))
+            )
         }
         endedHandles = Set(ended.values.joined().map(\.handle))
         self.progress = progress
@@ -109,30 +102,15 @@ package struct Restore {
         let keys = try configuration.atRest.loadKeys()
         do {
             _ = try configuration.planner(for: configuration.nodes)
-            let backup = try input.open(
-                keys.ring,
-                of: configuration.atRest.source,
-                oldKeys: oldKeys
-            )
             try check(backup.header)
-            if case .listed(let list) = ending { try check(list, of: backup.header) }
+            if let list = ending.list { try check(list, of: backup.header) }
             guard try StagedDirectory.isVacant(directory) else { throw notEmpty }
-            // A backup may have been taken while its groups rose one by one.
-            var level = ClusterLevel.floor
-            for group in groups.prefix(backup.header.groupCount) {
-                progress("groups read", Int(group.rawValue), backup.header.groupCount)
-                let machine = try backup.stateMachine(of: group)
-                if group.rawValue == 0 { try checkFirstDatabase(isTogether: machine.isTogether) }
-                level = max(level, machine.level)
-            }
-            return try createDirectory(
-                from: Source(restore: self, backup: backup, level: level),
-                keys
-            )
+            try checkEnd()
+            return try createDirectory(from: Source(restore: self), keys)
         } catch let error as PlacementError {
             throw .reason(.configuration("the groups cannot be placed: \(error)"))
         } catch {
-            throw input.failure(error)
+            throw BackupInput.failure(error, in: file)
         }
     }
 
@@ -164,15 +142,27 @@ package struct Restore {
                 )
             )
         }
-        guard header.cluster != configuration.cluster else {
-            throw .reason(
-                .configuration(
-                    "\(file) is a backup of the cluster that the configuration names: a restored "
-                        + "cluster needs a new 'cluster-id', or nodes of the old one would "
-                        + "accept its nodes"
-                )
-            )
+    }
+
+    private func checkEnd() throws(StartError) {
+        guard !ending.endsAll, !ending.keepsOthers, var doubt = backup.doubt(at: .now) else {
+            return
         }
+        if let list = ending.list {
+            if let end = list.completeUntil(in: backup.header.cluster.text),
+                !(end < backup.completeUntil)
+            {
+                return
+            }
+            doubt = "the list of ended sessions is not known to reach beyond that"
+        }
+        throw .reason(
+            .usage(
+                "nothing was done: \(file) is complete until \(backup.completeUntil), "
+                    + "but \(doubt). Sessions that ended later would be valid again. Pass "
+                    + "--end-all to log everybody out, or --keep-sessions to accept that"
+            )
+        )
     }
 
     private var notEmpty: StartError {
@@ -219,20 +209,19 @@ package struct Restore {
     /// Provides the new cluster's groups, in ascending order.
     private struct Source {
         let restore: Restore
-        let backup: BackupReader
-        /// The level to which each group is raised.
-        let level: ClusterLevel
         /// The group of the backup from which the latest one was split.
         var parent: (number: Int, machine: StateMachine)?
         var isTogether = false
 
         mutating func state(of number: Int) throws(LogStoreError) -> (StateMachine, LogPosition) {
+            let backup = restore.backup
             let (count, oldCount) = (restore.configuration.groupCount, backup.header.groupCount)
             let old = number / (count / oldCount)
-            let position = backup.position(of: GroupID(UInt16(old)))
-            let load = { [backup, level] (group: Int) throws(LogStoreError) in
-                var machine = try backup.stateMachine(of: GroupID(UInt16(group)))
-                if machine.level < level { _ = machine.apply(.raiseLevel(level)) }
+            let position = backup.ends[old]
+            let load = { (group: Int) throws(LogStoreError) in
+                var machine = try backup.stateMachine(of: group)
+                // Earlier levels cannot note a restore.
+                if machine.level < .latest { _ = machine.apply(.raiseLevel(.latest)) }
                 return machine
             }
             guard count > oldCount else { return (try load(old), position) }
@@ -259,7 +248,6 @@ package struct Restore {
         from source: Source
     ) throws -> Summary {
         var source = source
-        let backup = source.backup
         _ = try store.recover(lostGroups: .fail, load: { _ in })
         let members = try configuration.initialMembers(on: configuration.nodes)
         var summary = Summary(
@@ -270,6 +258,7 @@ package struct Restore {
         var batches: [(group: GroupID, batch: PersistBatch)] = []
         // The input of the fingerprint, by which nodes check that they were restored alike.
         var state = ByteWriter(capacity: 1_024)
+        for word in [configuration.cluster.high, configuration.cluster.low] { state.write(word) }
         state.write(InitialMembersFile.encode(members.memberships))
         for group in groups {
             progress("groups written", Int(group.rawValue), configuration.groupCount)
@@ -280,7 +269,10 @@ package struct Restore {
                 position: position,
                 membership: members.of(group, at: node.id)
             )
-            if group.rawValue == 0 { summary.isTogether = machine.isTogether }
+            if group.rawValue == 0 {
+                try checkFirstDatabase(isTogether: machine.isTogether)
+                summary.isTogether = machine.isTogether
+            }
             summary.sessions += machine.gauges.sessions
             summary.values += machine.gauges.values
             for word in [machine.digest.rawValue, mark.position.term.rawValue] { state.write(word) }
@@ -304,7 +296,7 @@ package struct Restore {
             fingerprint: LogStore.fingerprint(of: state.bytes),
             backup: .init(
                 cluster: summary.cluster,
-                taken: backup.header.taken,
+                taken: backup.completeUntil,
                 sessions: summary.sessions,
                 ended: summary.ended
             )
@@ -332,8 +324,7 @@ package struct Restore {
         _ machine: inout StateMachine,
         _ summary: inout Summary
     ) {
-        let note = RevocationNote(reason: Array("restore".utf8)[...])
-        let endsAll = if case .all = ending { true } else { false }
+        let (note, endsAll) = (RevocationNote.restore, ending.endsAll)
         let keys = machine.endSessionKeys { handle in
             guard endedHandles.contains(handle) else { return endsAll }
             summary.keyHandles.insert(handle)
@@ -343,7 +334,7 @@ package struct Restore {
         summary.uncoveredKeys += keys.uncovered.values.reduce(0, +)
         summary.uncoveredDatabases.formUnion(keys.uncovered.keys)
         machine.withdrawAllLevels()
-        machine.forgetLastBackup()
+        machine.noteRestore()
         if endsAll { summary.ended += machine.revokeAllSessions(note) }
         for id in ended[group] ?? [] {
             let handle = id.handle

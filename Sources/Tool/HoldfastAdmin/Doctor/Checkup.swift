@@ -7,9 +7,8 @@ package import NodeBasics
 import Sealing
 
 package struct Checkup {
-    // As in the alerts of docs/monitoring.
-    private static let backupSecondsMax: Int64 = 3 * 3_600
-    private static let listSecondsMax: Int64 = 600
+    /// As in the alert of docs/monitoring.
+    private static let backupSecondsMax: Int64 = 60
     private static let certificateSecondsMin: Int64 = 21 * 86_400
 
     package private(set) var findings: [Finding] = []
@@ -247,28 +246,15 @@ package struct Checkup {
     }
 
     private mutating func checkBackups() {
-        let ages = [\NodeReport.lastBackup, \.lastLogoutList].map { time in
-            answering.map { facts.now - Int64(clamping: $0[keyPath: time]) }.min() ?? 0
-        }
-        let remedy = "Set up backups as docs/operations/backup-service.md says, or mend them"
-        if ages[0] > Self.backupSecondsMax {
-            add(
-                .backup,
-                "No backup is newer than three hours: if the disks are lost, so are sessions, "
-                    + "users and rules",
-                remedy,
-                .backups
-            )
-        }
-        if ages[1] > Self.listSecondsMax {
-            add(
-                .logouts,
-                "No current list of logouts is kept beside the backups. After a restore, you must "
-                    + "log everybody out, or ended sessions work again",
-                remedy,
-                .listOfLogouts
-            )
-        }
+        let age = answering.map { facts.now - Int64(clamping: $0.backupCurrentAt) }.min() ?? 0
+        guard age > Self.backupSecondsMax else { return }
+        add(
+            .backup,
+            "No backup follows the cluster: if the disks are lost, so are the latest logins, "
+                + "logouts, users and rules",
+            "Set it up as docs/operations/backup.md says, or mend it",
+            .backups
+        )
     }
 
     private mutating func checkSetup() {

@@ -12,7 +12,7 @@ package struct Finding: Sendable {
         case reload, start, restart
         /// Restarts a node only if its files are valid, and the others can spare it.
         case guardedRestart
-        case backups, listOfLogouts
+        case backups
 
         /// `options` make the tool reach the same cluster.
         package func command(on platform: Platform, options: String) -> String {
@@ -34,13 +34,10 @@ package struct Finding: Sendable {
                 (platform == .systemd ? "holdfastd --check && " : "")
                     + "holdfast can-stop NODE\(options) && "
                     + Step.restart.command(on: platform, options: options)
-            case (.backups, .systemd), (.listOfLogouts, .systemd):
+            case (.backups, .systemd):
                 "holdfast invite backups | ssh root@HOST holdfast join -"
-            case (.backups, .container), (.listOfLogouts, .container):
-                "docker compose up --detach backup logouts"
-            case (.backups, .other): "holdfast backup DIRECTORY --keep 24\(options)    # every hour"
-            case (.listOfLogouts, .other):
-                "holdfast session events --handles --all --cursor CURSOR\(options) >> LIST"
+            case (.backups, .container): "docker compose up --detach backup"
+            case (.backups, .other): "holdfast backup DIRECTORY --follow\(options)"
             }
         }
     }

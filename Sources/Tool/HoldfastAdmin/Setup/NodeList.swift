@@ -61,6 +61,18 @@ package struct NodeList {
         configuration.nodes.sort { $0.id < $1.id }
     }
 
+    /// Gives the nodes these hosts, in the order of their ids.
+    mutating func move(to hosts: [String]) throws(SetupError) {
+        guard hosts.count == configuration.nodes.count else {
+            throw SetupError(
+                .usage("--hosts needs one host for each of \(configuration.nodes.names)")
+            )
+        }
+        for (index, host) in hosts.enumerated() {
+            configuration.nodes[index].move(to: try NewCluster.parseHost(host), data: nil)
+        }
+    }
+
     /// Returns the text of the file at `path` with these nodes.
     package func written(into text: String, path: String) throws(SetupError) -> String {
         var lines = text.trimmedLines

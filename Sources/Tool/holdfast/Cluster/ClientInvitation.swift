@@ -68,23 +68,19 @@ struct ClientInvitation {
             CLUSTER=\(words)
 
             """
-        // A restore needs the configuration after the loss of all nodes.
         let contents = [
             ("cluster.env", variables),
             ("ca.pem", authorities.old == authorities.new ? nil : invitation.authority),
             ("password", invitation.password),
-            (ClusterConfiguration.fileName, invitation.configuration),
         ]
         for case (let name, let text?) in contents {
             try files.write(text, to: "\(directory)/\(name)", isSecret: name == "password")
         }
     }
 
-    /// Call this when the units have the new user.
-    func removePreviousUser() async throws {
-        guard let name = previousValue("CLUSTER_USER"), !name.isEmpty, name != invitation.user
-        else { return }
-        _ = try await Users(of: ClusterOptions.parse(options).connect()).remove(name)
+    /// The user that this machine no longer needs. The role `backup` cannot remove it.
+    var previousUser: String? {
+        previousValue("CLUSTER_USER").flatMap { $0.isEmpty || $0 == invitation.user ? nil : $0 }
     }
 
     /// Connects as the proxy or the backups will. The cluster may still be starting.

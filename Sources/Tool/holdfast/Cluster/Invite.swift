@@ -188,7 +188,7 @@ struct InviteBackups: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backups",
         abstract: "Invites the machine for backups: adds a user for it, and gives it no keys.",
-        discussion: "Each invitation has a new user. 'join' removes the machine's previous one."
+        discussion: "Each invitation has a new user, with the role 'backup'."
     )
 
     @OptionGroup var options: ClientInvitationOptions
@@ -196,7 +196,6 @@ struct InviteBackups: AsyncParsableCommand {
     func run() async throws {
         let cluster = options.file.load()
         var invitation = options.invitation(.backups, to: cluster)
-        invitation.configuration = options.file.selfContainedText()
         let known = KnownCluster(cluster)
         let status = await poll(for: .seconds(10), every: .milliseconds(250)) {
             await known.requireAccess()
@@ -209,7 +208,7 @@ struct InviteBackups: AsyncParsableCommand {
         if taken.contains(where: { $0.hasPrefix(name) }) {
             name += "-\(Int.random(in: 100_000...999_999))"
         }
-        guard try await users.add(name, role: "operator", verifier: secret.verifier.text) else {
+        guard try await users.add(name, role: "backup", verifier: secret.verifier.text) else {
             throw CommandFailure("nothing was done: the user '\(name)' exists. Run this again")
         }
         if taken.isEmpty {

@@ -45,7 +45,7 @@ struct Join: AsyncParsableCommand {
         var finish: () async throws -> Void = {}
     }
 
-    private var usesSystemd: Bool { directory == nil && access("/run/systemd/system", F_OK) == 0 }
+    private var usesSystemd: Bool { directory == nil && Systemd.isRunning }
 
     func run() async throws {
         let invitation = try Invitation(parsing: read())
@@ -73,16 +73,7 @@ struct Join: AsyncParsableCommand {
             throw CommandFailure(reason, after: "nothing was changed: ")
         }
         try files.finish(keeping: "\(directory)/\(ClusterConfiguration.fileName)")
-        for arguments in outcome.units where usesSystemd {
-            let command = "systemctl " + arguments.joined(separator: " ")
-            reportError("running: \(command)")
-            guard try await execute(["systemctl", "--quiet"] + arguments) else {
-                throw CommandFailure(
-                    "the files are installed, but '\(command)' has failed. Mend that, and join "
-                        + "again"
-                )
-            }
-        }
+        if usesSystemd { try await Systemd.run(outcome.units) }
         try await outcome.finish()
         let steps = [usesSystemd ? nil : outcome.withoutSystemd, outcome.next].compactMap(\.self)
         guard !json else {
@@ -118,26 +109,13 @@ struct Join: AsyncParsableCommand {
         let part = try NodeInvitation(invitation, in: directory, name: node)
         try part.install(with: &files)
         let next = try await part.checkWithCluster()
-        // The package's unit finds its node alone, and can write only to the package's directory.
-        var settings = node.map { ["Environment=HOLDFAST_NODE=\($0)"] } ?? []
-        if usesSystemd, !(part.data + "/").hasPrefix(NodeConfiguration.packageData + "/") {
-            settings.append("ReadWritePaths=\(JSON.quote(part.data))")
-            if access(part.data, F_OK) != 0 {
-                _ = try await execute([
-                    "install", "-d", "-o", "holdfast", "-g", "holdfast", "-m", "700", part.data,
-                ])
-            }
-        }
+        if usesSystemd { try await Systemd.prepareNode(named: node, data: part.data, &files) }
         let arguments = ["--config", part.path, "--node", part.node.name]
-        guard try await execute([DevNodes.program, "--check"] + arguments) else {
+        guard try await Systemd.execute([DevNodes.program, "--check"] + arguments) else {
             let advice = next == nil ? "" : ". A new node needs an empty \(part.data)"
             throw SetupError(
                 .configuration("the node would not start, for the reason above\(advice)")
             )
-        }
-        if usesSystemd, !settings.isEmpty {
-            let text = (["[Service]"] + settings).map { $0 + "\n" }.joined()
-            try files.write(text, to: "/etc/systemd/system/holdfast.service.d/join.conf")
         }
         let option = self.directory == nil ? "" : " --config \(part.path.shellWord)"
         return Outcome(
@@ -155,7 +133,7 @@ struct Join: AsyncParsableCommand {
             usesSystemd && access(ClusterConfiguration.packageDirectory + "/proxy.env", F_OK) != 0
         // Another server there would get the application's sessions, and the unit would only retry.
         if checksPort, DevDirectory.isInUse(6_379),
-            try await !execute(["systemctl", "--quiet", "is-active", "holdfast-proxy"])
+            try await !Systemd.execute(["systemctl", "--quiet", "is-active", "holdfast-proxy"])
         {
             throw SetupError(
                 .unavailable(
@@ -193,33 +171,9 @@ struct Join: AsyncParsableCommand {
         try await part.install(with: &files)
         return Outcome(
             part: "the backups",
-            units: [
-                ["enable", "holdfast-logouts"], ["restart", "holdfast-logouts"],
-                ["enable", "--now", "holdfast-backup.timer"], ["start", "holdfast-backup"],
-            ],
-            withoutSystemd: "holdfast backup DIRECTORY --keep 24 \(part.words)",
-            finish: part.removePreviousUser
+            units: [["enable", "holdfast-backup"], ["restart", "holdfast-backup"]],
+            withoutSystemd: "holdfast backup DIRECTORY --follow \(part.words)",
+            next: part.previousUser.map { "holdfast users remove \($0.shellWord)    # on a node" }
         )
-    }
-
-    /// Runs a program, whose output goes to standard error. Returns whether it has succeeded.
-    private func execute(_ arguments: [String]) async throws -> Bool {
-        let pid: CInt
-        do {
-            pid = try Spawn.inBackground(
-                arguments,
-                output: STDERR_FILENO,
-                errorOutput: STDERR_FILENO
-            )
-        } catch {
-            throw SetupError(.unavailable("\(arguments[0]) cannot be started: \(error.reason)"))
-        }
-        // As long as the unit gives a backup.
-        let status = await poll(for: .seconds(7_200), every: .milliseconds(50)) {
-            CommandExitStatus(reaping: pid)
-        } until: {
-            $0 != nil
-        }
-        return status == .exitCode(0)
     }
 }

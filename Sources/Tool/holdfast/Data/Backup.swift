@@ -12,12 +12,16 @@ import UnixSignals
 
 struct Backup: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Writes all groups of a running cluster to a file.",
+        abstract: "Writes a running cluster to a file, or keeps a directory current.",
         discussion: """
             The backup contains everything that was acknowledged before the command began, and \
             possibly some later changes. The cluster continues to serve clients. If the cluster \
             encrypts its data, the file is encrypted with the same keys: keep a copy of them too, \
             since the backup cannot be read without them.
+
+            With --follow the command runs until it is stopped, and also copies each change, \
+            within a second. A restore from that directory loses no logout. The role 'backup' is \
+            enough.
 
             The cluster records the time of a backup that is in a file, for its metrics. It does \
             not for '-', because the reader may fail to store it: read the stored copy back with \
@@ -37,16 +41,19 @@ struct Backup: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
 
     @Argument(
-        help: "The file to create, '-' for standard output, or with --keep a directory.",
+        help:
+            "The file to create, '-' for standard output, or with --follow or --keep a directory.",
         completion: .file()
     )
     var file: String
 
+    @Flag(help: "Keep the directory current: a backup each hour, and the log after it.")
+    var follow = false
+
     @Option(
         help: """
             Create a file named by the cluster and the time in the directory. When it is complete, \
-            keep only this many of the cluster's backups with such names, and the lists of logouts \
-            that they need.
+            keep only this many of the cluster's backups with such names (with --follow: 24).
             """
     )
     var keep: Int?
@@ -74,22 +81,26 @@ struct Backup: AsyncParsableCommand {
                 "a backup is not written to a terminal: redirect standard output, or name a file"
             )
         }
-        guard let keep else {
+        guard keep != nil || follow else {
             guard isPipe || access(file, F_OK) != 0 else {
                 throw ValidationError("\(file) exists already")
             }
             return
         }
-        guard keep >= 1 else { throw ValidationError("--keep must be at least 1") }
-        guard from.isEmpty else { throw ValidationError("--keep and --from cannot be combined") }
-        guard !isPipe, !file.isEmpty, access(file + "/", F_OK) == 0 else {
-            throw ValidationError("--keep needs a directory that exists, but '\(file)' is none")
+        guard keep ?? 1 >= 1 else { throw ValidationError("--keep must be at least 1") }
+        guard from.isEmpty else {
+            throw ValidationError("--from cannot be combined with --keep or --follow")
+        }
+        guard !isPipe, !file.isEmpty, access(file + "/", F_OK) == 0 || follow && errno == ENOENT
+        else {
+            throw ValidationError("--keep and --follow need a directory, but '\(file)' is none")
         }
     }
 
     private var isPipe: Bool { file == BackupInput.pipe }
 
     func run() async throws {
+        if follow { return try await runFollower() }
         let knownCluster = await from.isEmpty ? cluster.connect() : cluster.discover()
         let started = ContinuousClock.now
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)

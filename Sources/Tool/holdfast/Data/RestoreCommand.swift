@@ -3,51 +3,55 @@
 import ArgumentParser
 import Bytes
 import ClusterConfig
+import Glibc
 import HoldfastAdmin
 import NodeBasics
 import Sealing
 import TextFiles
+import Transport
 
-struct RestoreCommand: ParsableCommand {
+struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Creates a node's data directory for a new cluster from a backup.",
+        abstract: "Sets this machine's node up from a backup, for a new cluster.",
         discussion: """
-            Give the new cluster a configuration with a new 'cluster-id', the same number of \
-            groups as the old one (or see --groups) and, if the backup is encrypted, its keys. Run \
-            this for every node, with the same file and the same options, before you start any of \
-            them. To keep the certificate authority, set 'authority-id' to the old 'cluster-id'. A \
-            backup from standard input needs its size in $TMPDIR, or else in /var/tmp.
+            Run it on every node, with the same backup and options. It writes the data directory \
+            and the configuration, with a new 'cluster-id'; a file that has another id than the \
+            backup is used as it is. Under systemd it then starts the package's node.
 
-            Sessions that ended after the backup was taken are valid in it. End them with \
-            --revoked, or all sessions with --end-all. 'holdfast session events --handles' writes \
-            the file for --revoked; a file with a gap is refused. The output says up to when the \
-            file is known to be complete. Policies are those of the backup.
+            It keeps the sessions only if 'holdfast backup --follow' was current when the cluster \
+            stopped. Otherwise choose --end-all or --keep-sessions.
 
-            A restored node refuses nodes that were not restored from the same backup with the \
-            same options. To add a node that gets its data from the restored ones, start it with \
-            --join or 'join: true'. All nodes of the configuration are members, also those.
+            A restored node refuses nodes that were restored differently. A node with --join or \
+            'join: true' may start empty instead. A backup from standard input needs its size in \
+            $TMPDIR, or else in /var/tmp.
 
-            Exit codes: 0 done, 64 wrong arguments, 65 the backup is damaged, 73 the directory is \
-            not empty, 74 a disk cannot be read or written, 78 the configuration does not match, \
-            or a key is missing.
+            Exit codes: 0 done, 1 the unit has failed, 64 wrong or missing arguments, 65 the \
+            backup is damaged, 73 the directory is not empty, 74 a disk cannot be read or written, \
+            78 the configuration does not match, or a key is missing.
             """
     )
 
     @OptionGroup var cluster: ConfigurationOptions
 
-    @Argument(help: "The backup, or '-' for standard input.", completion: .file())
+    @Argument(
+        help: "A directory of backups, one file, or '-' for standard input.",
+        completion: .file()
+    )
     var file: String
 
-    @Option(help: "The node's name in the configuration.")
-    var node: String
+    @Option(help: "This machine's node, if neither its name nor its address shows that.")
+    var node: String?
+
+    @Option(help: .init("The new machines, in the order of the nodes.", valueName: "host,..."))
+    var hosts: String?
 
     @Option(help: "The directory to create. Default: the node's configured data directory.")
     var data: String?
 
     @Option(
         help: """
-            A file of sessions ended since the backup, one per line: HANDLE or 'HANDLE rotated'. \
+            A list of logouts from an earlier release, whose sessions are ended. \
             Can be repeated, the oldest first: the files and their lines count as one list.
             """
     )
@@ -63,8 +67,8 @@ struct RestoreCommand: ParsableCommand {
 
     @Option(
         help: """
-            A further keys file for reading the backup, such as one that 'keys remove' wrote. Not \
-            needed if that is still beside the configuration's keys file. Can be repeated.
+            A keys file, if this machine has none yet; it is installed. Repeat it for a file that \
+            'keys remove' wrote, unless that is still beside the keys.
             """,
         completion: .file()
     )
@@ -73,85 +77,96 @@ struct RestoreCommand: ParsableCommand {
     @Flag(help: "End all sessions, and delete all session keys; other keys are kept.")
     var endAll = false
 
+    @Flag(help: "Keep the sessions, although those that ended after the backup are valid again.")
+    var keepSessions = false
+
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
     func validate() throws {
-        guard revoked.isEmpty || !endAll else {
-            throw ValidationError("--revoked and --end-all cannot be combined")
+        guard !endAll || revoked.isEmpty && !keepSessions else {
+            throw ValidationError("--end-all cannot be combined with --revoked or --keep-sessions")
         }
     }
 
-    func run() throws {
-        let configuration = cluster.load()
-        guard let nodeConfiguration = configuration.node(named: node) else {
-            let names = configuration.nodes.map(\.name).joined(separator: ", ")
-            throw ValidationError("the configuration has no node '\(node)'; its nodes are \(names)")
-        }
-        if let groups, groups != configuration.groupCount {
-            fail(
-                .configuration(
-                    "--groups is \(groups), but the configuration has "
-                        + "\(configuration.groupCount) groups"
-                )
+    func run() async throws {
+        let path = absolutePath(cluster.config ?? ClusterConfiguration.defaultPath)
+        var ending = Restore.Ending()
+        (ending.endsAll, ending.keepsOthers, ending.list) = (endAll, keepSessions, readList())
+        var (files, bar) = (try Installation(in: splitPath(path).directory), ProgressBar())
+        let (backup, summary, directory): (OpenBackup, Restore.Summary, String)
+        let configuration: ClusterConfiguration
+        do {
+            backup = try BackupInput(file).open(keys: ownKeys(beside: path), oldKeys: keys)
+            configuration = try backup.installConfiguration(
+                at: path,
+                hosts: hosts?.split(separator: ",").map(String.init) ?? [],
+                keys: keys,
+                with: &files
             )
-        }
-        var bar = ProgressBar()
-        let directory: String
-        do {
-            directory = try nodeConfiguration.directory(overriddenBy: data.map(absolutePath))
-        } catch {
-            fail(.configuration(error.problem))
-        }
-        let ending = ending()
-        let restore = Restore(
-            file: file,
-            oldKeys: keys,
-            configuration: configuration,
-            node: nodeConfiguration,
-            directory: directory,
-            ending: ending,
-            splitsGroups: groups != nil,
-            progress: { bar.show($0, $1, of: $2) }
-        )
-        let summary: Restore.Summary
-        do {
-            summary = try restore.run()
-        } catch .reason(let reason) {
+            if let groups, groups != configuration.groupCount {
+                throw StartError.reason(
+                    .configuration(
+                        "--groups is \(groups), but the configuration has "
+                            + "\(configuration.groupCount) groups"
+                    )
+                )
+            }
+            let own = try NodeChoice(option: node, in: configuration).require().node
+            directory = try own.directory(overriddenBy: data.map(absolutePath))
+            summary = try Restore(
+                backup,
+                configuration: configuration,
+                node: own,
+                directory: directory,
+                ending: ending,
+                splitsGroups: groups != nil,
+                progress: { bar.show($0, $1, of: $2) }
+            ).run()
             bar.clear()
-            fail(reason)
+        } catch {
+            bar.clear()
+            files.undo()
+            if case StartError.reason(let reason) = error { fail(reason) }
+            fail(.configuration((error as? InvalidValue)?.problem ?? "\(error)"))
         }
-        bar.clear()
+        let starts =
+            files.paths.contains(ClusterConfiguration.packagePath) && data == nil
+            && Systemd.isRunning
+        if starts { try await Systemd.prepareNode(named: node, data: directory, &files) }
+        try files.finish(keeping: path)
+        if let gap = backup.gap { reportError("warning: \(gap)") }
         if !revoked.isEmpty, summary.ended == 0 {
             reportError("no session in the list is live in the backup: is it the right list?")
-        }
-        var completeUntil: CreationTime?
-        if case .listed(let list) = ending {
-            completeUntil = list.completeUntil(in: summary.cluster)
-        }
-        if let completeUntil, completeUntil.unixSeconds < summary.takenAt {
-            reportError(
-                "warning: the list is known to be complete only until \(completeUntil), which is "
-                    + "before the backup: sessions that ended after the backup may be valid again. "
-                    + "Restore into an empty directory with a newer list, or with --end-all"
-            )
         }
         if let transport = configuration.transport, transport.files == nil,
             configuration.authority == configuration.cluster
         {
             reportError(
-                "clients with TLS need the new cluster's authority: 'holdfast certs ca'. To keep "
-                    + "the old one instead, add 'authority-id: \(summary.cluster)' to the "
-                    + "configuration before the nodes start; if the old configuration has an "
-                    + "'authority-id', copy that"
+                "the configuration has no 'authority-id', so clients with TLS need the new "
+                    + "authority: 'holdfast certs ca'"
             )
         }
-        printOutput(json ? [summary.json(completeUntil).encoded] : summary.lines(directory, ending))
+        printOutput(
+            json
+                ? [summary.json(backup.completeUntil, ending, files.paths).encoded]
+                : files.paths.map { "Wrote \($0)." }
+                    + summary.lines(directory, backup.completeUntil, ending)
+        )
+        if starts { try await Systemd.run([["enable", "holdfast"], ["restart", "holdfast"]]) }
     }
 
-    private func ending() -> Restore.Ending {
-        if endAll { return .all }
-        guard !revoked.isEmpty else { return .none }
+    /// Returns the keys that this machine has already.
+    private func ownKeys(beside path: String) -> KeySource? {
+        let source =
+            access(path, F_OK) == 0
+            ? cluster.load().atRest.source : .file(splitPath(path).directory + "/keys")
+        if case .file(let file)? = source, access(file, F_OK) != 0 { return nil }
+        return source
+    }
+
+    private func readList() -> EndedSessions? {
+        guard !revoked.isEmpty else { return nil }
         var text = ""
         for path in revoked {
             if !text.isEmpty, text.utf8.last != UInt8(ascii: "\n") { text += "\n" }
@@ -162,7 +177,7 @@ struct RestoreCommand: ParsableCommand {
             }
         }
         do {
-            return .listed(try EndedSessions(text))
+            return try EndedSessions(text)
         } catch {
             fail(.usage("\(revoked.joined(separator: " + ")): \(error)"))
         }
@@ -175,28 +190,26 @@ struct RestoreCommand: ParsableCommand {
 extension Restore.Summary {
     private var firstDatabase: String { isTogether ? "together" : "spread" }
 
-    fileprivate func lines(_ directory: String, _ ending: Restore.Ending) -> [String] {
-        let taken = CreationTime(unixSeconds: takenAt).map { "\($0)" } ?? "an unknown time"
+    fileprivate func lines(_ directory: String, _ end: CreationTime, _ ending: Restore.Ending)
+        -> [String]
+    {
         var lines = [
             "\(directory): \(groupCount) groups, \(sessions) sessions, \(values) values",
-            "from the backup of \(taken), of cluster \(cluster)",
+            "the data of cluster \(cluster) is complete until \(end)",
             "database 0 is \(firstDatabase), as in the backup",
         ]
-        if case .none = ending {
-            lines.append(
-                "sessions ended after the backup are valid again: see --revoked, --end-all"
-            )
-        } else {
-            lines.append(
-                "ended \(ended) sessions; \(unknown) others of the list were not live in the "
-                    + "backup, and need nothing"
-            )
+        if !ending.endsAll, !ending.keepsOthers {
+            lines.append("if that cluster has served clients since, restore again with --end-all")
         }
-        if case .listed(let list) = ending {
+        guard ending.endsAll || ending.list != nil else { return lines + [stateLine] }
+        lines.append(
+            "ended \(ended) sessions; repeat later changes of users and policies before "
+                + "clients connect"
+        )
+        if let listEnd = ending.list?.completeUntil(in: cluster) {
             lines.append(
-                list.completeUntil(in: cluster).map {
-                    "the list is complete until \($0): sessions that ended later may be valid again"
-                } ?? "it is unknown up to when the list is complete: it does not say"
+                "the list is complete until \(listEnd): sessions that ended later may be "
+                    + "valid again"
             )
         }
         if uncoveredKeys > 0 {
@@ -209,17 +222,21 @@ extension Restore.Summary {
                     + uncoveredDatabases.sorted().map { "database \($0)" }.joined(separator: ", ")
             )
         }
-        lines.append("restored state \(state): it must be the same on every node")
-        return lines
+        return lines + [stateLine]
     }
 
-    fileprivate func json(_ completeUntil: CreationTime?) -> JSON {
+    private var stateLine: String { "restored state \(state): it must be the same on every node" }
+
+    fileprivate func json(_ end: CreationTime, _ ending: Restore.Ending, _ written: [String])
+        -> JSON
+    {
         [
             "cluster": .text(cluster), "takenAt": .number(takenAt), "groups": .number(groupCount),
             "sessions": .number(sessions), "values": .number(values), "ended": .number(ended),
             "unknown": .number(unknown), "state": .text(state), "database0": .text(firstDatabase),
             "uncoveredKeys": .number(uncoveredKeys),
-            "listCompleteUntil": .number(completeUntil?.unixSeconds),
+            "completeUntil": .number(end.unixSeconds), "written": .texts(written),
+            "listCompleteUntil": .number(ending.list?.completeUntil(in: cluster)?.unixSeconds),
         ]
     }
 }

@@ -12,11 +12,12 @@ struct Verify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Checks a backup, or the data directory of a stopped node, without changing it.",
         discussion: """
-            For a directory, reads the whole log and all snapshots. Lists damaged data in the \
+            For a data directory, reads the whole log and all snapshots. Lists damaged data in the \
             order of its position, and says whether the node would start with it.
 
-            For a backup, decrypts and loads every group, as a restore does. A backup from \
-            standard input needs its size in $TMPDIR, or else in /var/tmp.
+            For a backup, decrypts and loads every group, as a restore does. Of a directory of \
+            backups it checks the newest and the log after it; without keys, their checksums. A \
+            backup from standard input needs its size in $TMPDIR, or else in /var/tmp.
 
             Exit codes: 0 no damage, 1 --record refuses the backup, 64 wrong arguments, 65 damaged \
             data, 69 no --node answers, 73 a process has the directory open or another version \
@@ -25,7 +26,8 @@ struct Verify: AsyncParsableCommand {
     )
 
     @Argument(
-        help: "A data directory, a backup, or '-' for a backup from standard input.",
+        help:
+            "A data directory, a backup, a directory of backups, or '-' for standard input.",
         completion: .file()
     )
     var path: String
@@ -53,14 +55,11 @@ struct Verify: AsyncParsableCommand {
         guard isBackup || !record else {
             throw ValidationError("--record needs a backup, but \(path) is a directory or missing")
         }
-        guard !BackupDirectory.holdsOnlyBackups(path) else {
-            throw ValidationError("\(path) is a directory of backups; name one of its .hfbk files")
-        }
     }
 
     private var isBackup: Bool {
         var status = stat()
-        return path == BackupInput.pipe
+        return path == BackupInput.pipe || BackupDirectory.holdsOnlyBackups(path)
             || stat(path, &status) == 0 && status.st_mode & S_IFMT != S_IFDIR
     }
 

@@ -40,8 +40,11 @@ extension Verify {
 extension BackupCheck {
     fileprivate func lines(_ name: String, _ isRecorded: Bool) -> [String] {
         [
-            "\(name): backup of \(taken), of cluster \(cluster)",
-            "\(groupCount) groups, \(sessions) sessions, \(values) values, \(byteCount) bytes",
+            "\(name): backup of cluster \(cluster), complete until \(completeUntil)",
+            isLoaded
+                ? "\(groupCount) groups, \(sessions) sessions, \(values) values, \(byteCount) bytes"
+                : "\(groupCount) groups, \(byteCount) bytes; without --keys, only the "
+                    + "checksums were read",
             "no damage found" + (isRecorded ? "; the cluster has recorded the backup" : ""),
         ]
     }
@@ -49,7 +52,9 @@ extension BackupCheck {
     fileprivate func json(_ isRecorded: Bool) -> JSON {
         [
             "cluster": .text(cluster), "takenAt": .number(taken.unixSeconds),
-            "groups": .number(groupCount), "sessions": .number(sessions), "values": .number(values),
+            "completeUntil": .number(completeUntil.unixSeconds), "groups": .number(groupCount),
+            "sessions": .number(isLoaded ? sessions : nil),
+            "values": .number(isLoaded ? values : nil),
             "bytes": .number(byteCount), "recorded": .flag(isRecorded), "sound": .flag(true),
             "problems": [],
         ]

@@ -17,8 +17,9 @@ struct UsersCommand: AsyncParsableCommand {
         abstract: "Adds, changes, lists and removes the users of a cluster.",
         discussion: """
             Once there is a user, clients must log in. Roles: 'app' uses sessions and values, \
-            'check' only validates sessions, 'monitor' reads the cluster's status, 'operator' may \
-            do everything. This tool needs no user if it can read the cluster's keys. Exit codes: \
+            'check' only validates sessions, 'monitor' reads the cluster's status, 'backup' \
+            takes backups, 'operator' may do everything. \
+            This tool needs no user if it can read the cluster's keys. Exit codes: \
             0 done, 1 refused, 69 no node answers, 78 the configuration is another cluster's.
 
             A change returns when every node that answers knows it. The others are named on \

@@ -51,12 +51,11 @@ extension ClientOptions {
     /// to repeat after a `HoldfastError`. With `isOnce`, the first error ends the command.
     func follow(
         isOnce: Bool,
-        spansApplications: Bool = false,
         isCancelled: () -> Bool = { false },
         _ step: (HoldfastClient) async throws -> Bool
     ) async throws {
         var outage = Outage()
-        var needsApplication = !spansApplications
+        var needsApplication = true
         var configured = cluster.clientConfiguration()
         // All seeds may have been replaced since the start, so a new client also gets these.
         var discovered: [NodeAddress] = []
@@ -96,7 +95,7 @@ extension ClientOptions {
 
 extension ClusterOptions {
     /// `false` if a setting came from a pipe, as with `--password-file <(COMMAND)`.
-    fileprivate var canBeReadAgain: Bool {
+    var canBeReadAgain: Bool {
         ![file.path, login.passwordFile].contains { $0.flatMap { FileStatus($0) }?.isPipe == true }
     }
 }

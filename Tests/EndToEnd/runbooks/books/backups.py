@@ -3,36 +3,55 @@ import json
 import re
 import shutil
 import signal
+import time
 
 from machines import Cluster
 from pages import CODE, inline, runbook
 from shell import expect, wait
 
 
-def restore_all(cluster: Cluster, other_line: str = "", flags: str = "", keep_authority: str = "") -> None:
-    """Follows "Restore" on the same machines. NEW then becomes CONFIG. `keep_authority` is the line that does that."""
-    write_config, restore, start, ready, authority = CODE["backup#Restore"]
+def restore_all(cluster: Cluster, other_line: str = "", flags: str = "") -> None:
+    """Follows "Without the package" on the same machines. By default it restores FILE with its sessions."""
+    restore, start, ready = CODE["backup#Without the package"]
     cluster.stop(*cluster.nodes, by=signal.SIGKILL)
-    cluster.run(write_config)
-    if keep_authority:
-        cluster.run(keep_authority)
+    line = other_line or cluster.shell.use(restore, DIRECTORY="FILE") + " " + (flags or inline("backup", "--keep-sessions"))
     states = []
     for node in cluster.nodes:
         shutil.rmtree(node.data, ignore_errors=True)
-        states += re.findall(r"restored state\W+(\w+)", cluster.run(other_line or restore, flags, n1=node.name))
+        states += re.findall(r"restored state\W+(\w+)", cluster.run(line, n1=node.name))
     expect(states and states == states[:1] * len(cluster.nodes), f"the same restored state on all nodes: {states}")
     for node in cluster.nodes:
         cluster.start(node, start)
     cluster.shell.repeat(ready)
-    if not keep_authority:
-        cluster.run(authority)
-    cluster.client.authority = cluster.folder / "ca.pem"
-    cluster.configure(*re.findall(r"(?:cluster|authority)-id: .*", (cluster.folder / "NEW").read_text()))
+    cluster.configure(*re.findall(r"(?:cluster|authority)-id: .*", (cluster.folder / "CONFIG").read_text()))
 
 
-@runbook("backup#Backup", "backup#Restore")
-def restore(cluster: Cluster, backup: str, _config: str, _restore: str, _start: str, _ready: str, _authority: str) -> None:
+def follow(cluster: Cluster) -> None:
+    """Starts the follower, and returns when it has a logout that its backup lacks."""
+    line, verify = CODE["backup#What the directory holds"]
+    cluster.background(line, cluster.folder / "follower.log")
+    cluster.shell.repeat(verify)
+    cluster.client.log_out(cluster.host)
+    now = time.time()
+    wait(lambda: json.loads(cluster.run(verify, "--json"))["completeUntil"] > now, "the backup is current")
+
+
+@runbook("backup#Without the package", "backup#What the directory holds")
+def followed(cluster: Cluster, restore: str, _start: str, _ready: str, _follow: str, _verify: str) -> None:
     cluster.begin()
+    follow(cluster)
+    cluster.stop(*cluster.nodes, by=signal.SIGKILL)
+    cluster.shell.repeat(f"{cluster.shell.use(restore)} --data trial")
+    restore_all(cluster, restore)
+
+
+@runbook("backup#A single file")
+def single_file(cluster: Cluster, backup: str) -> None:
+    cluster.begin()
+    directory = cluster.folder / "several"
+    directory.mkdir()
+    files = [json.loads(cluster.run(backup, "--keep 2 --json", FILE="several"))["file"] for _ in range(3)]
+    expect(sorted(directory.iterdir()) == [cluster.folder / file for file in files[1:]], "the last two backups stay")
     cluster.run(backup)
     restore_all(cluster)
     cluster.check()
@@ -41,46 +60,7 @@ def restore(cluster: Cluster, backup: str, _config: str, _restore: str, _start: 
     client.live, client.ended = [], client.live + client.ended
 
 
-@runbook("backup#Keep the certificate authority", "backup#Backup")
-def same_authority(cluster: Cluster, keep: str, backup: str) -> None:
-    cluster.begin()
-    cluster.run("holdfast certs ca > ca.pem")
-    # The second restore begins with a configuration that has the setting.
-    for _ in range(2):
-        (cluster.folder / "FILE").unlink(missing_ok=True)
-        cluster.run(backup)
-        restore_all(cluster, keep_authority=keep)
-        cluster.check()
-
-
-@runbook("backup#Keep several backups", "backup#Check a backup")
-def several_backups(cluster: Cluster, backup: str, verify: str) -> None:
-    cluster.begin()
-    directory = cluster.folder / "DIRECTORY"
-    directory.mkdir()
-    files = [json.loads(cluster.run(backup, "--json", COUNT=2))["file"] for _ in range(3)]
-    expect(sorted(directory.iterdir()) == [cluster.folder / file for file in files[1:]], "the last two backups stay")
-    expect(f"{len(cluster.client.live)} sessions" in cluster.run(verify, FILE=files[-1]), "the backup has all sessions")
-
-
-@runbook("backup#Keep a list of logouts", "backup#Backup")
-def later_logouts(cluster: Cluster, follow: str, backup: str) -> None:
-    cluster.begin()
-    cluster.background(follow, cluster.folder / "events.log")
-
-    def marks() -> int:
-        return (cluster.folder / "TAIL").read_text().count("# complete until")
-
-    wait(marks, "the list begins")
-    cluster.run(backup)
-    cluster.client.log_out(cluster.host)
-    before = marks()
-    # The next mark may have a time before the logouts.
-    wait(lambda: marks() > before + 1, "the list reaches the end of the cluster")
-    restore_all(cluster, flags=inline("backup", "--revoked TAIL"))
-
-
-@runbook("placement#More groups", "backup#Backup")
+@runbook("placement#More groups", "backup#A single file")
 def more_groups(cluster: Cluster, restore: str, backup: str) -> None:
     cluster.begin()
     cluster.run(backup)

@@ -16,7 +16,7 @@ def use_tls(cluster: Cluster) -> None:
     cluster.client.authority = cluster.folder / "ca.pem"
 
 
-@runbook("keys#Change the key of a running cluster", "backup#Backup", "backup#A backup with an old key")
+@runbook("keys#Change the key of a running cluster", "backup#A single file", "backup#A backup with an old key")
 def change_key(cluster: Cluster, *lines: str) -> None:
     *steps, backup, restore = lines
     cluster.begin()

@@ -1,7 +1,7 @@
 """The runbook that keeps a backup in an object store: rclone against the S3 port of SeaweedFS."""
 import json
 
-from books.backups import restore_all
+from books.backups import follow, restore_all
 from machines import Cluster
 from pages import runbook
 from shell import expect
@@ -29,7 +29,7 @@ def start_store(cluster: Cluster) -> None:
 
 
 @runbook("backup#An object store")
-def object_store(cluster: Cluster, upload: str, confirm: str, restore: str) -> None:
+def object_store(cluster: Cluster, copy: str, upload: str, confirm: str, restore: str) -> None:
     def named(line: str, name: str) -> str:
         return cluster.shell.use(line, REMOTE=REMOTE).replace("NAME", name)
 
@@ -46,4 +46,10 @@ def object_store(cluster: Cluster, upload: str, confirm: str, restore: str) -> N
     names = set(cluster.run(f"rclone lsf {REMOTE}").split())
     expect(names == {"good", "empty.unverified", "short.unverified", "almost.unverified"}, f"only one good backup: {names}")
 
+    follow(cluster)
+    cluster.run(copy, REMOTE=REMOTE)
+    cluster.run(f"rclone copy {REMOTE}/copy fetched")
+    expect(f"{len(cluster.client.live)} sessions" in cluster.run("holdfast verify fetched"), "the copy has the log")
+    cluster.run(named(upload, "good"))
+    cluster.run(named(confirm, "good"))
     restore_all(cluster, named(restore, "good"))

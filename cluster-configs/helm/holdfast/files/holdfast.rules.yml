@@ -205,7 +205,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has refused its configuration, keys or certificate, and may not start again"
 
-      # For hourly backups, as the package and the manifests take them. With another schedule, change the hours.
+      # 'holdfast backup --follow' writes a whole backup each hour.
       # A node that is cut off has an old time, so the latest counts.
       - alert: HoldfastBackupOld
         expr: time() - (max by (job) (holdfast_last_backup_timestamp_seconds) > 0) > 3 * 3600
@@ -221,13 +221,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has recorded no backup"
 
-      # The writer reports to one node at a time. This also fires if no list is kept.
-      - alert: HoldfastLogoutListBehind
-        expr: time() - max by (job) (holdfast_last_logout_list_timestamp_seconds) > 600
+      # The follower reports to one node at a time. This also fires if there is none.
+      - alert: HoldfastBackupBehind
+        expr: time() - max by (job) (holdfast_backup_current_timestamp_seconds) > 60
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the list of logouts of {{ $labels.job }} is not current, so a restore would revive sessions"
+          summary: "no backup follows {{ $labels.job }}, so a restore would lack the latest logins and logouts"
 
       - alert: HoldfastClone
         expr: max by (job, peer, host) (holdfast_clone) > 0

@@ -1,0 +1,53 @@
+// Decides until when a followed backup is complete, and whether the cluster has stopped there. Only
+// then may a restore keep the sessions unasked. Times are milliseconds of a monotonic clock.
+//
+//     a group's request       result
+//     gets the newest entry   the group is complete until that request began
+//     is refused              the cluster runs
+//     gets no answer          the group has stopped, if it was complete a moment before, and all
+//                             requests since were made in time and have failed too
+
+struct CopyProgress {
+    enum Result { case current, behind, refused, silent }
+
+    private struct Group {
+        var completeAt: Int?
+        var endedAt = 0
+        var hasStopped = false
+        var isSilent = false
+    }
+
+    /// From the last complete request to the start of the first failed one, and to its end.
+    private static let lagMax = (start: 1_500, end: 6_000)
+    /// Between two failed requests. After a longer time the cluster may have run unseen.
+    private static let pauseMax = 30_000
+
+    private var groups: [Group]
+
+    init(groupCount: Int) { groups = Array(repeating: Group(), count: groupCount) }
+
+    mutating func record(_ result: Result, of number: Int, during time: ClosedRange<Int>) {
+        var group = groups[number]
+        if result == .current { group.completeAt = time.lowerBound }
+        let isFirstInTime = group.completeAt.map {
+            time.lowerBound - $0 <= Self.lagMax.start && time.upperBound - $0 <= Self.lagMax.end
+        }
+        let isInTime =
+            group.isSilent
+            ? group.hasStopped && time.upperBound - group.endedAt <= Self.pauseMax
+            : isFirstInTime == true
+        (group.isSilent, group.endedAt) = (result == .silent, time.upperBound)
+        group.hasStopped = group.isSilent && isInTime
+        groups[number] = group
+    }
+
+    /// `nil` until each group was complete once.
+    var completeAt: Int? {
+        let times = groups.compactMap(\.completeAt)
+        return times.count == groups.count ? times.min() : nil
+    }
+
+    func hasClusterStopped(at now: Int) -> Bool {
+        groups.allSatisfy { $0.hasStopped && now - $0.endedAt <= Self.pauseMax }
+    }
+}

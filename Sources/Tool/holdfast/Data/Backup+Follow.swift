@@ -1,0 +1,55 @@
+// Implements `holdfast backup DIRECTORY --follow`.
+
+import Bytes
+import ClusterStatus
+import Glibc
+import HoldfastAdmin
+import LogStore
+import NodeBasics
+import Transport
+import UnixSignals
+
+extension Backup {
+    func runFollower() async throws {
+        do {
+            try BackupLogWriter.claim(file)
+            while true {
+                let known = await cluster.connect()
+                let follower = try BackupFollower(
+                    known,
+                    into: file,
+                    keep: keep ?? 24,
+                    log: reportError
+                )
+                let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
+                let signalHandler = Task {
+                    for await _ in signals { follower.exit() }
+                }
+                defer { signalHandler.cancel() }
+                try await follower.run(reread: reread) { path, bytes in
+                    if let socket = getenv("NOTIFY_SOCKET") {
+                        _ = notifySystemd(["READY=1"], at: String(cString: socket))
+                    }
+                    printOutput(
+                        ["file": .text(path), "bytes": .number(bytes)],
+                        if: json,
+                        else: "\(path): \(bytes) bytes; following the log"
+                    )
+                }
+                // The files and the nodes may still name different clusters.
+                try await Task.sleep(for: .seconds(1))
+            }
+        } catch let error as LogStoreError {
+            fail(FatalReason(error))
+        }
+    }
+
+    /// Passwords, keys and authorities change while a follower runs.
+    private func reread(_ known: KnownCluster) -> KnownCluster {
+        guard cluster.canBeReadAgain else { return known }
+        guard !cluster.nodes.isEmpty else { return cluster.connection.cluster(of: cluster.load()) }
+        var new = known
+        new.encryption = cluster.encryptionForSeeds
+        return new
+    }
+}
