@@ -10,7 +10,8 @@ package enum ErrorLabel {
 
     /// The first words of the server's own errors.
     package static let codes: Set = [
-        "ALREADYVOTER", "CONFLICT", "CROSSSLOT", "ERR", "EXECABORT", "GONE", "IDUSED", "INPROGRESS",
+        "ALREADYVOTER", "CONFLICT", "CROSSSLOT", "ERR", "EXECABORT", "GONE", "DIVERGED", "IDUSED",
+        "INPROGRESS",
         "LASTVOTER", "LIMIT", "MOVED", "NOAUTH", "NOPERM", "NOPROTO", "NOQUORUM", "NOSCRIPT",
         "NOTBUSY", "NOTCAUGHTUP", "NOTLEADER", "OLDLEVEL", "OLDNODES", "OOM", "OVERLOADED",
         "TOOLARGE", "TRYAGAIN", "UNAVAILABLE", "UNKNOWNMEMBER", "WRONGPASS", "WRONGTYPE",
