@@ -97,8 +97,9 @@ extension Simulator {
         stampErrorMax = max(stampErrorMax, time.difference(from: trueTime).count * Time.millisecond)
         let drift = now / 1_000_000 * options.clocks.driftPPMMax.magnitude
         let ahead = time.duration(since: trueTime).count
-        // Each handover of the time rounds it.
-        guard ahead > (wallClockErrorMax + drift) / Time.millisecond + 20 else { return }
+        // Each new leader may add the delay of a message (`GroupClock.lead`), and rounds.
+        let handovers = 20 + 100 * (node.process?.replica.raft.term.rawValue ?? 0)
+        guard ahead > (wallClockErrorMax + drift) / Time.millisecond + handovers else { return }
         fail("\(node.number) stamps a time that is \(ahead) ms ahead")
     }
 }
