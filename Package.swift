@@ -44,7 +44,7 @@ let product = """
     Secrets: Bytes Commands HoldfastWire Randomness StateMachine Crypto CryptoExtras
     NodeBasics: Bytes RaftCore
     Sealing: Bytes Randomness TextFiles Crypto
-    ClusterConfig: Bytes CYAML RaftCore Routing Sealing TextFiles NIOCore
+    ClusterConfig: Bytes CYAML NodeBasics RaftCore Routing Sealing TextFiles NIOCore
     HoldfastLookup: NIOConcurrencyHelpers NIOCore NIOPosix
     HoldfastTLS: TextFiles NIOCore NIOSSL
     Transport: ClusterConfig HoldfastLookup HoldfastTLS HoldfastWire NodeBasics RaftCore Sealing \

@@ -10,11 +10,11 @@ package enum ErrorLabel {
 
     /// The first words of the server's own errors.
     package static let codes: Set = [
-        "ALREADYVOTER", "CONFLICT", "CROSSSLOT", "ERR", "EXECABORT", "GONE", "DIVERGED", "IDUSED",
-        "INPROGRESS",
-        "LASTVOTER", "LIMIT", "MOVED", "NOAUTH", "NOPERM", "NOPROTO", "NOQUORUM", "NOSCRIPT",
-        "NOTBUSY", "NOTCAUGHTUP", "NOTLEADER", "OLDLEVEL", "OLDNODES", "OOM", "OVERLOADED",
-        "TOOLARGE", "TRYAGAIN", "UNAVAILABLE", "UNKNOWNMEMBER", "WRONGPASS", "WRONGTYPE",
+        "ALREADYVOTER", "CONFLICT", "CROSSSLOT", "DIVERGED", "ERR", "EXECABORT", "GONE", "IDUSED",
+        "INPROGRESS", "LASTVOTER", "LIMIT", "MOVED", "NOAUTH", "NOPERM", "NOPROTO", "NOQUORUM",
+        "NOSCRIPT", "NOTBUSY", "NOTCAUGHTUP", "NOTLEADER", "OLDLEVEL", "OLDNODES", "OOM",
+        "OVERLOADED", "TOOLARGE", "TRYAGAIN", "UNAVAILABLE", "UNKNOWNMEMBER", "WRONGPASS",
+        "WRONGTYPE",
     ]
 
     /// Returns `word` if it is a label, otherwise `other`.

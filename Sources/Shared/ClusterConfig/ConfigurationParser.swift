@@ -2,7 +2,7 @@
 // anything starts. Files, hosts and ports that the configuration names are checked when used.
 
 import Bytes
-package import RaftCore
+import RaftCore
 import Routing
 import Sealing
 import TextFiles
@@ -20,24 +20,6 @@ extension ClusterConfiguration {
         } catch {
             throw ConfigurationError(file: path, problem: "cannot be read: \(error.reason)")
         }
-    }
-
-    /// Returns `yaml`, the text of this configuration, for a cluster that continues this one: with
-    /// that id and this authority, and without the commands that were skipped in this log.
-    package func text(_ yaml: String, as id: ClusterID) -> String {
-        var isDropped = false
-        let kept = yaml.trimmedLines.filter { line in
-            if let first = line.utf8.first, !" -]".utf8.contains(first) {
-                isDropped = ["cluster-id", "authority-id", "skip-commands"].contains(
-                    where: line.hasPrefix
-                )
-            }
-            return !isDropped && !line.isEmpty
-        }
-        let ids = [("cluster-id", id), ("authority-id", authority)].map {
-            "\($0): \($1.high.hexadecimal)\($1.low.hexadecimal)"
-        }
-        return (kept + ids + [""]).joined(separator: "\n")
     }
 
     /// Maximum file size. A cluster of 32 nodes takes less than 16 KiB. A wrong file, such as a

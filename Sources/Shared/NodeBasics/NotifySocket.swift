@@ -2,6 +2,12 @@
 
 import Glibc
 
+/// Reports the end of the start, if systemd waits for that.
+package func notifySystemdOfStart() {
+    guard let socket = getenv("NOTIFY_SOCKET") else { return }
+    _ = notifySystemd(["READY=1"], at: String(cString: socket))
+}
+
 /// Sends one datagram. Returns 0 or the error code.
 package func notifySystemd(_ lines: [String], at name: String) -> CInt {
     let message = Array(lines.joined(separator: "\n").utf8)

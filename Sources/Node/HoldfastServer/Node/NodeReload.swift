@@ -67,6 +67,7 @@ final class NodeReload: Sendable {
             guard let new = try? options.load(), new.cluster == context.configuration.cluster
             else { continue }
             context.members.recordEdit(new.nodes)
+            // An editor, or Kubernetes, replaces the file and sends no signal.
         } while (try? await Task.sleep(for: .seconds(1))) != nil
     }
 

@@ -50,7 +50,11 @@ package struct BackupDirectory {
     }
 
     private static func isOurs(_ name: String) -> Bool {
-        name.hasSuffix(".hfbk") || name.hasSuffix(".hflog")
+        has(name, suffix: ".hfbk") || has(name, suffix: ".hflog")
+    }
+
+    private static func has(_ name: String, suffix: String) -> Bool {
+        name.utf8.reversed().starts(with: suffix.utf8.reversed())
     }
 
     /// Whether a directory has backups, and no log of a node.
@@ -63,7 +67,7 @@ package struct BackupDirectory {
     static func open(_ path: String, keys: SealingKeys?) throws -> OpenBackup {
         let names = try names(in: path).filter(isOurs)
         var (newest, clusters): (BackupReader?, [String: String]) = (nil, [:])
-        for name in names where name.hasSuffix(".hfbk") {
+        for name in names where has(name, suffix: ".hfbk") {
             let backup = try BackupReader(path: "\(path)/\(name)", keys: keys)
             clusters[name] = backup.header.cluster.text
             // The clock that has named the files may have been set back.
@@ -91,7 +95,7 @@ package struct BackupDirectory {
     /// Moves the files of other clusters, or else all, to a new folder. Returns its path.
     func putAside(all: Bool) throws(LogStoreError) -> String? {
         let moved = try Self.names(in: path).filter {
-            Self.isOurs($0) && (all || !$0.hasPrefix("holdfast-\(cluster)-"))
+            Self.isOurs($0) && (all || !$0.utf8.starts(with: "holdfast-\(cluster)-".utf8))
         }
         guard !moved.isEmpty else { return nil }
         let folder = path + "before-" + stamp(now)

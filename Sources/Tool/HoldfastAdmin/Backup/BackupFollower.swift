@@ -10,7 +10,6 @@
 import ClusterConfig
 package import ClusterStatus
 import Dispatch
-import FoundationEssentials
 import Glibc
 import HoldfastWire
 import LogStore
@@ -152,6 +151,7 @@ package final class BackupFollower: Sendable {
                         pause = bytes < Self.replyBytes.lowerBound ? pause * 2 : pause / 4
                         pause = min(max(pause, Self.pause.lowerBound), Self.pause.upperBound)
                     }
+                    // A leader keeps no state for a follower, so it pushes no entries.
                     try await Task.sleep(for: .milliseconds(pause))
                 }
             } catch  where error is ProbeError || error is LogStoreError {
@@ -217,7 +217,7 @@ package final class BackupFollower: Sendable {
 
     private func mark(_ state: State, hasStopped: Bool) throws {
         guard let complete = state.progress.completeAt else { return }
-        let date = UInt64(clamping: Int(Date().timeIntervalSince1970 * 1_000))
+        let date = UInt64(clamping: WallClock.microseconds() / 1_000)
         let until = date - min(date, UInt64(now - complete))
         try state.file.writer.append(
             .progress(.init(completeUntil: until, silentAt: hasStopped ? date : nil))
@@ -227,15 +227,19 @@ package final class BackupFollower: Sendable {
     private func keepLog() async throws {
         var (fileAt, written) = (now, (at: now, ends: [LogPosition](), hasStopped: false))
         while true {
+            // One sync serves all groups, and is well within the promised second.
             try await Task.sleep(for: .milliseconds(200))
-            let (now, (ends, file)) = (now, state.withLock { ($0.ends, $0.file) })
-            let hasStopped = state.withLock { $0.progress.hasClusterStopped(at: now) }
+            let now = now
+            let (ends, file, hasStopped) = state.withLock {
+                ($0.ends, $0.file, $0.progress.hasClusterStopped(at: now))
+            }
             guard
                 ends != written.ends || hasStopped != written.hasStopped
                     || now - written.at >= 1_000
             else { continue }
             written = (now, ends, hasStopped)
             do {
+                // A group may have answered since.
                 try state.withLock {
                     try mark($0, hasStopped: $0.progress.hasClusterStopped(at: now))
                 }
@@ -260,6 +264,7 @@ package final class BackupFollower: Sendable {
     private func takeBackups(_ ready: (String, UInt64) -> Void) async throws {
         var last = (at: now, bytes: 0, settings: Int64?.none, log: state.withLock(\.file.number))
         while true {
+            // The other tasks and the time both make a backup due.
             try await Task.sleep(for: .milliseconds(200))
             let begun = state.withLock(\.self)
             // The log must reach back to the snapshots.
@@ -288,6 +293,7 @@ package final class BackupFollower: Sendable {
             } catch {
                 try Task.checkCancellation()
                 complain("no backup was written: \(error.message)")
+                // Each attempt makes the leaders take snapshots.
                 try await Task.sleep(for: .seconds(5))
             }
         }
@@ -305,6 +311,7 @@ package final class BackupFollower: Sendable {
             }
             // An alert shows a failure.
             if isCurrent { _ = try? await known.administer(["BACKUP", "CURRENT"]) }
+            // Nothing announces changed files or members.
             try await Task.sleep(for: .seconds(2))
         }
     }

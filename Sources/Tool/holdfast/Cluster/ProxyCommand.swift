@@ -87,9 +87,7 @@ struct ProxyCommand: AsyncParsableCommand {
         } catch {
             fail(.unavailable(error.description))
         }
-        if let socket = getenv("NOTIFY_SOCKET") {
-            _ = notifySystemd(["READY=1"], at: String(cString: socket))
-        }
+        notifySystemdOfStart()
         Task { await follow(files, server) }
         for await signal in signals {
             guard signal == .sighup else {

@@ -2,7 +2,6 @@
 
 import Bytes
 import ClusterStatus
-import Glibc
 import HoldfastAdmin
 import LogStore
 import NodeBasics
@@ -27,9 +26,7 @@ extension Backup {
                 }
                 defer { signalHandler.cancel() }
                 try await follower.run(reread: reread) { path, bytes in
-                    if let socket = getenv("NOTIFY_SOCKET") {
-                        _ = notifySystemd(["READY=1"], at: String(cString: socket))
-                    }
+                    notifySystemdOfStart()
                     printOutput(
                         ["file": .text(path), "bytes": .number(bytes)],
                         if: json,

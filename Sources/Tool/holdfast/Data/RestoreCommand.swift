@@ -100,7 +100,9 @@ struct RestoreCommand: AsyncParsableCommand {
             backup = try BackupInput(file).open(keys: ownKeys(beside: path), oldKeys: keys)
             configuration = try backup.installConfiguration(
                 at: path,
-                hosts: hosts?.split(separator: ",").map(String.init) ?? [],
+                hosts: (hosts ?? "").utf8.split(separator: UInt8(ascii: ",")).compactMap {
+                    String($0)
+                },
                 keys: keys,
                 with: &files
             )
