@@ -80,10 +80,37 @@ final class EventListTests {
         #expect(try column("reason") == [.text("BR")])
         let current = try text("handle", of: run("SESSION", "ROTATE", text("id", of: login)))
         #expect(try column("session") == [.text(current)])
-        try run("SESSION", "REVOKE", current)
+        try run("SESSION", "REVOKE", current, "HANDLE")
         #expect(try column("session") == [.null])
         try run("SESSION", "FORGET", "ann")
         #expect(try column("kind").isEmpty)
+    }
+
+    @Test("a theft is one row, whose sentence has both parties, the device and the outcome")
+    func theft() throws {
+        let login = try run("SESSION", "CREATE", "ann", "REFRESH", "DEVICE", "Pixel")
+        var pair = login
+        for _ in 0..<2 {
+            pair = try run(
+                "SESSION",
+                "REFRESH",
+                text("refresh-token", of: pair),
+                "IP",
+                "203.0.113.6"
+            )
+        }
+        try run(
+            "SESSION",
+            "REFRESH",
+            text("refresh-token", of: login),
+            "IP",
+            "192.0.2.7",
+            "CONFIRMED"
+        )
+        let summary =
+            #"An old refresh token of "ann" on "Pixel" was presented from 192.0.2.7 after a "#
+            + "newer one was issued to 203.0.113.6; the session was ended."
+        #expect(try column("summary") == [.text(summary)] && column("outcome") == [.text("ended")])
     }
 
     @Test("a slot that does not exist is refused", arguments: ["-1", "16384", "x"])

@@ -391,7 +391,7 @@ struct RequestReaderTests {
         let digest = PlainSecrets().digest(ofSecret: id.secret)
         let cases = [(id.text, digest), (id.handle.text, nil)]
         for (word, expected) in cases {
-            guard case .keyed(let operation) = try read(frame("SESSION", "REVOKE", word)),
+            guard case .keyed(let operation) = try read(frame("SESSION", "REVOKE", word, "HANDLE")),
                 case .write(.revoke(let revoke), _) = operation.action
             else {
                 Issue.record("no logout")

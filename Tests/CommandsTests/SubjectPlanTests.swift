@@ -98,7 +98,7 @@ final class SubjectPlanTests {
     @Test("a logout ends the keys of all groups", arguments: ["REVOKEALL", "FORGET"])
     func logout(command: String) throws {
         #expect(try run("SESSION KEY k5") == handles[8])
-        #expect(try run("SESSION REVOKE \(text(handles[8]) ?? "")") == .integer(1))
+        #expect(try run("SESSION REVOKE \(text(handles[8]) ?? "") HANDLE") == .integer(1))
         #expect(try run("SESSION KEY k5") == .null)
         #expect(try run("SESSION REVOKEALL ann WHERE field value") == .integer(0))
         #expect(try run("SESSION \(command) ann") == .integer(22))
@@ -125,5 +125,30 @@ final class SubjectPlanTests {
         fault = error
         let listed = try run("SESSION LIST ann").elements.count
         #expect(try listed > 3 && run("SESSION FORGET ann") == .number(listed))
+    }
+
+    @Test("a handle alone ends no session")
+    func bareHandle() throws {
+        let handle = try text(run("SESSION CREATE eve")["handle"]) ?? ""
+        #expect(throws: ErrorReply.self) { try self.run("SESSION REVOKE \(handle)") }
+        #expect(try run("SESSION REVOKE \(handle) SUBJECT bob") == .integer(0))
+        #expect(try run("SESSION REVOKE \(handle) SUBJECT eve") == .integer(1))
+    }
+
+    @Test("a list has the named fields that exist, also in pages")
+    func listedFields() throws {
+        for fields in ["push a secret b", "secret c"] {
+            _ = try run("SESSION CREATE eve SET \(fields)")
+        }
+        let expected: [RESPValue] = [
+            .map([RESPPair(key: .text("push"), value: .text("a"))]), .map([]),
+        ]
+        let names = "FIELDS 3 push COUNT push"
+        #expect(try run("SESSION LIST eve \(names)").elements.map { $0["fields"] } == expected)
+        let page = try run("SESSION LIST eve \(names) COUNT 1")
+        #expect(page["sessions"]?.elements.map { $0["fields"] } == [expected[0]])
+        for wrong in ["FIELDS 2 push", "FIELDS 0 push", "FIELDS push"] {
+            #expect(throws: ErrorReply.self) { try self.run("SESSION LIST eve \(wrong)") }
+        }
     }
 }

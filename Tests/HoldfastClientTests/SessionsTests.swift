@@ -270,7 +270,7 @@ import Testing
             #expect(
                 node.requests("SESSION") == [
                     ["SESSION", "REVOKE", token.rawValue, "REASON", "logout", "BY", "user"],
-                    ["SESSION", "REVOKE", token.handle.rawValue],
+                    ["SESSION", "REVOKE", token.handle.rawValue, "HANDLE"],
                     [
                         "SESSION", "REVOKEALL", "u", "EXCEPT", token.handle.rawValue,
                         "REASON", "stolen",

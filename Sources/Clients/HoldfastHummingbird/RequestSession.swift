@@ -148,13 +148,8 @@ public final class RequestSession: Sendable {
         }
         guard let tokenToRotate, let store else { return }
         do {
-            // Use the maximum grace period, so that a lost response does not log the user out.
             let rotation = try await store.perform { deadline in
-                try await store.sessions.rotate(
-                    tokenToRotate,
-                    grace: .seconds(600),
-                    deadline: deadline
-                )
+                try await store.sessions.rotateUntilUsed(tokenToRotate, deadline: deadline)
             }
             guard case .rotated(let new) = rotation else { return }
             state.withLockedValue { $0.cookie = .set(new.token) }
@@ -204,7 +199,7 @@ public final class RequestSession: Sendable {
         options.place = options.place ?? origin.place
         let resolvedOptions = options
         // Revoke first: the subject may have reached its session limit.
-        if let token, token != options.guest {
+        if let token, token != options.guest, token != options.parent {
             _ = try await store.perform { deadline in
                 try await store.sessions.revoke(token, reason: "another login", deadline: deadline)
             }

@@ -22,7 +22,6 @@ package struct RequestBounds: Sendable {
     /// Maximum length of a connection's name, which CLIENT LIST returns for each connection.
     package static let clientNameBytesMax = 256
     package static let userNameBytesMax = Limits.userNameBytes
-    package static let defaultGraceSeconds = Int64(Limits.defaultGrace.count / 1_000)
     /// Maximum grace period in seconds, as enforced by the state machine.
     package static let graceSecondsMax = Int64(Limits.rotationGrace.count / 1_000)
     /// Minimum time in seconds for which the state machine remembers a revoked session.
@@ -32,6 +31,10 @@ package struct RequestBounds: Sendable {
     static let eventsMax = Limits.eventsPerRead
     /// The sessions of a subject with more are listed on another thread. Each takes a microsecond.
     static let listedInTurnMax = 256
+    /// Maximum names after `LIST ... FIELDS`: each is searched in each session.
+    package static let listedFieldsMax = 16
+    /// Maximum size of those fields in one reply. A default page of the largest sessions fits.
+    static let listedFieldBytesMax = 8 * 1024 * 1024
     /// Maximum lease of a lock: ten minutes, enough for the work of any one request.
     package static let leaseMillisecondsMax: Int64 = 600_000
     /// Maximum idle or absolute timeout, in seconds: a hundred years. Longer ones are errors.

@@ -85,7 +85,7 @@ package indirect enum Action: Sendable {
     case backup(BackupStep)
 
     package enum Extent: Sendable {
-        case sessions(of: [UInt8], in: ApplicationID)
+        case sessions(of: [UInt8], in: ApplicationID, withFields: Bool)
         case events
     }
 
@@ -129,8 +129,9 @@ extension Action {
             machine.keyspace.charge(for: transaction, limit: Steps.readInTurn)
         case .read(_, .events):
             Steps.readInTurn * machine.eventBytes / (16 * Limits.eventChunkBytes)
-        case .read(_, .sessions(let subject, let application)):
+        case .read(_, .sessions(let subject, let application, let withFields)):
             Steps.readInTurn * machine.sessionCount(of: subject[...], in: application)
+                * (withFields ? RequestBounds.listedFieldsMax : 1)
                 / RequestBounds.listedInTurnMax
         default: 0
         }
@@ -149,8 +150,9 @@ extension Action {
         case .readTransaction(let transaction):
             Steps.replyBytes(Forecast.price(of: transaction, in: machine.keyspace).steps)
         case .read(_, .events): machine.eventBytes
-        case .read(_, .sessions(let subject, let application)):
+        case .read(_, .sessions(let subject, let application, let withFields)):
             machine.sessionCount(of: subject[...], in: application) * 2_048
+                + (withFields ? RequestBounds.listedFieldBytesMax : 0)
         default: 0
         }
     }

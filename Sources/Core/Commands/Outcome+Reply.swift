@@ -110,6 +110,7 @@ extension Refusal {
         case .pairPending(let time):
             .map([.init("status", .text("pending")), .init("issued-at", .pairNumber(time))])
         case .tokenOutdated: .sessionStatus("outdated")
+        case .noParent: RESPValue(.noParent)
         case .notBindable: RESPValue(.notBindable)
         case .tooManyToChange:
             .error("LIMIT the subject's sessions are too large to change at once; end some first")

@@ -58,4 +58,12 @@ extension ClusterLevel {
     package static var keptReceipts: Self { seventh }
     /// Entries have a `DateOffset`.
     package static var dateOffsets: Self { seventh }
+
+    /// A reused refresh token ends its session, only a guest passes on its fields, and an old id
+    /// can log in again while it may get its successor.
+    package static var safeSessions: Self { seventh }
+    /// A device has one session with refresh tokens.
+    package static var replacedLogins: Self { seventh }
+    /// The event of a theft has an `Incident`.
+    package static var incidents: Self { seventh }
 }

@@ -99,6 +99,14 @@ extension StateMachine {
                 if view.timer != records.deadline(id) {
                     violations.append("session \(id): deadline")
                 }
+                if let handle = view.parent {
+                    let parent = storedRecord(handle, hash: hash(handle)).flatMap {
+                        isSession($0) ? SessionView(payload: records.payload($0)) : nil
+                    }
+                    if parent?.hasChildren != true || parent?.subject != view.subject {
+                        violations.append("session \(id) has lost its parent")
+                    }
+                }
                 if view.bytes > Limits.sessionBytes {
                     violations.append("session \(id) is too large")
                 }

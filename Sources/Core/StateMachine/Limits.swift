@@ -103,6 +103,10 @@ package enum Limits {
     /// Maximum number of live sessions per subject: revoking them all is one log entry and must
     /// take only milliseconds.
     package static let sessionsPerSubject = 4_096
+    /// Maximum number of live sessions with the same parent.
+    package static let children = 16
+    /// A session keeps so much of the address of its last refresh. IPv6 needs 45 bytes.
+    static let refreshAddressBytes = 64
     /// Maximum size of an outcome that a group keeps for repeats: the largest value's.
     static let receiptBytes = KeyspaceLimits.valueBytes + 64 * 1024
     /// How long an idle sender's receipts are kept at least: the maximum of `timing.parking`.

@@ -94,7 +94,7 @@ extension StateMachine {
             let count =
                 state?.sessionCount(of: revoke.subject, in: revoke.application)
                 ?? Limits.sessionsPerSubject + Attachment.perSubjectMax
-            let search = revoke.condition == nil ? 0 : Limits.fields * RevokeSubject.stepsPerField
+            let search = revoke.readsFields ? Limits.fields * RevokeSubject.stepsPerField : 0
             return request + Price(steps: count * (stepsPerSession + search))
         case .forget(let forget):
             let count =

@@ -281,9 +281,7 @@ extension StateMachine {
             keyspace.removeExpired(record)
             settleSessionKeys()
         case .member, .remains, .agent: preconditionFailure("this record has no deadline")
-        case .session:
-            counters.sessionsExpired &+= 1
-            end(record, .expired)
+        case .session: expire(session: record)
         case .tombstone:
             removeTombstone(record)
         case .devices: removeDevices(in: record)

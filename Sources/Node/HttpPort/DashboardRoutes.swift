@@ -102,10 +102,10 @@ struct DashboardRoutes {
             await run(arguments, at: observed, as: sender, isWrite: false)
         }
         let isSupport = sender.user?.role == .support
-        func end(by command: String) async -> HttpReply {
+        func end(by command: String, _ more: String...) async -> HttpReply {
             let name = sender.name.map { String(decoding: $0, as: UTF8.self) } ?? "dashboard"
             let reason = isSupport ? "ended by support" : "ended by an operator"
-            let arguments = ["SESSION", command, body, "REASON", reason, "BY", name]
+            let arguments = ["SESSION", command, body, "REASON", reason, "BY", name] + more
             return await run(arguments, at: observed, as: sender, isWrite: true)
         }
         return switch page {
@@ -136,7 +136,7 @@ struct DashboardRoutes {
                 as: sender,
                 isWrite: false
             )
-        case .endSession: await end(by: "REVOKE")
+        case .endSession: await end(by: "REVOKE", "HANDLE")
         case .endSessions: await end(by: "REVOKEALL")
         }
     }

@@ -70,7 +70,7 @@ final class GatewayCheck: Sendable {
         arguments += request.clientOptions(behind: settings)
         if !request.isUse { arguments += Array.words("NOTOUCH") }
         // A rotation is a use. Only a cookie can be replaced from here.
-        let mayRotate = settings.rotates && !isBearer && request.isUse && request.isPlainView
+        let mayRotate = settings.rotates && !isBearer && request.isUse
         if mayRotate { arguments += Array.words("GET", Self.rememberField) }
         observed.client.call(arguments, within: .milliseconds(wait), for: exchange, as: sender) {
             [self] result in
@@ -152,7 +152,7 @@ final class GatewayCheck: Sendable {
     }
 
     /// Sends `reply` with a new id as cookie. If that is lost, the browser keeps its old id: that
-    /// stays valid as long as the policy allows, and the next request gets the same new one.
+    /// stays valid until the new one is used, and the next request gets the same new one.
     private func rotate(
         _ id: ArraySlice<UInt8>,
         of session: ReplyFields,
@@ -164,7 +164,8 @@ final class GatewayCheck: Sendable {
             isRemembered: ReplyFields(session["fields"] ?? .null).text(Self.rememberField) == "1",
             secondsLeft: Int((end - observed.agreedMilliseconds) / 1_000) + 1
         )
-        let arguments = Array.words("SESSION", "ROTATE") + [Array(id)] + Array.words("GRACE", "600")
+        let arguments =
+            Array.words("SESSION", "ROTATE") + [Array(id)] + Array.words("GRACE", "UNTIL-USED")
         observed.client.call(arguments, within: limit, for: exchange, as: sender) { [self] result in
             var reply = reply
             if case .success(let value) = result, let newID = ReplyFields(value).text("id") {

@@ -82,18 +82,6 @@ extension HttpRequest {
     /// `false` for `touch=0`, by which a proxy marks polling.
     var isUse: Bool { proxyParameters("touch").first?.number() != 0 }
 
-    /// Whether the application will only show a page. Otherwise it may replace the id itself, as
-    /// after a second factor: that needs the current id, and one of the two cookies would be lost.
-    var isPlainView: Bool {
-        let method = headers.last("x-forwarded-method")
-        guard method?.equals(ignoringCase: "GET") != false, headers["Content-Type"].isEmpty else {
-            return false
-        }
-        // A link from an identity provider or a mail has its proof in the query.
-        return headers.last("x-forwarded-uri")?.contains(UInt8(ascii: "?")) != true
-            || headers.last("sec-fetch-site")?.equals(ignoringCase: "same-origin") == true
-    }
-
     /// The milliseconds that the proxy lets the check take, such as 2,000 for `wait=2000`.
     var wait: Int? {
         proxyParameters("wait").first?.number().map {

@@ -94,6 +94,8 @@ package final class Endpoint: Sendable {
                 arguments += [Array(keyword.utf8), Array(fallback.utf8)]
             } else if case .key = members[index].kind {
                 keyPosition = arguments.count
+            } else if case .word = members[index].kind, let keyword = members[index].keyword {
+                arguments.append(Array(keyword.utf8))
             }
         }
         guard let keyUse, key != nil || keyUse != .text else { return arguments }

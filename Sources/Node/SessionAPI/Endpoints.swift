@@ -25,7 +25,13 @@ extension Endpoint {
                     "guest_id",
                     as: "FROM",
                     .id,
-                    "The id of a guest's session, which ends and passes on its fields."
+                    "The id of a session that ends. A subject 'guest:...' passes on its fields."
+                ),
+                Member(
+                    "parent_id",
+                    as: "PARENT",
+                    .id,
+                    "The id of a session with which this one ends."
                 ),
                 .idle, .ttl,
                 Member("policy", as: "POLICY", .text(nil), "The name of the session's policy."),
@@ -118,7 +124,13 @@ extension Endpoint {
                     "grace",
                     as: "GRACE",
                     .integer(0...RequestBounds.graceSecondsMax),
-                    "Seconds for which the old id stays valid."
+                    "Seconds for which the old id stays valid; default 30, after a login 0."
+                ),
+                Member(
+                    "until_used",
+                    as: "GRACE UNTIL-USED",
+                    .flag,
+                    "Whether the old id stays valid until the new one is used; replaces grace."
                 ),
                 .aal, .amr, .ip, .agent, .place,
             ],
@@ -162,7 +174,7 @@ extension Endpoint {
                     Member.subject.kind,
                     "Ends the session only if it is this subject's."
                 ),
-                .reason, .by,
+                .reason, .by, Member("", as: "HANDLE", .word, ""),
             ],
             .ended
         ),
@@ -182,6 +194,15 @@ extension Endpoint {
                     ]),
                     "Ends only the sessions with this field, and keeps the trust in their devices."
                 ),
+                Member(
+                    "up_to",
+                    as: "UPTO",
+                    .object([
+                        Member("name", .label, "The field's name."),
+                        Member("value", .integer(0...Int64.max), "The largest number that ends."),
+                    ]),
+                    "Keeps the sessions in which this field is a larger whole number."
+                ),
                 Member("except", as: "EXCEPT", .handle, "The handle of a session to keep."),
                 .reason, .by,
             ],
@@ -200,6 +221,7 @@ extension Endpoint {
                     .integer(1...Int64(Int32.max)),
                     "Maximum size of the page; default 100."
                 ),
+                Member("fields", as: "FIELDS", .countedNames, "The fields to return."),
             ],
             .page
         ),
@@ -368,89 +390,4 @@ extension Endpoint {
             .events
         ),
     ]
-}
-
-extension Member.Kind {
-    fileprivate static let label = bytes(0...RequestBounds.labelBytesMax)
-    static let handle = text(SessionHandle.byteCount...SessionHandle.byteCount)
-}
-
-extension Member {
-    fileprivate static func key(_ use: KeyUse) -> Member { Member("", as: nil, .key(use), "") }
-
-    fileprivate static let subject = Member(
-        "subject",
-        .bytes(1...RequestBounds.subjectBytesMax),
-        "The user."
-    )
-    fileprivate static let id = Member("id", .id, "The id that the holder has presented.")
-    fileprivate static let idle = Member(
-        "idle",
-        as: "IDLE",
-        .integer(0...RequestBounds.secondsMax),
-        "The idle timeout in seconds; 0 for none."
-    )
-    fileprivate static let ttl = Member(
-        "ttl",
-        as: "TTL",
-        .integer(1...RequestBounds.secondsMax),
-        "The absolute timeout in seconds from now."
-    )
-    fileprivate static let ip = Member("ip", as: "IP", .label, "The holder's address.")
-    fileprivate static let agent = Member(
-        "agent",
-        as: "AGENT",
-        .bytes(nil),
-        "The holder's user agent."
-    )
-    fileprivate static let place = Member(
-        "place",
-        as: "PLACE",
-        .bytes(nil),
-        "A label of the holder's place, such as a country."
-    )
-    fileprivate static let aal = Member(
-        "aal",
-        as: "AAL",
-        .integer(1...3),
-        "The level of the login (NIST SP 800-63B)."
-    )
-    fileprivate static let amr = Member(
-        "amr",
-        as: "AMR",
-        .label,
-        "The methods of the login, such as 'pwd otp'."
-    )
-    fileprivate static let reason = Member(
-        "reason",
-        as: "REASON",
-        .label,
-        "The reason, for events."
-    )
-    fileprivate static let by = Member("by", as: "BY", .label, "Who ends it, for events.")
-    fileprivate static let after = Member(
-        "after",
-        as: "AFTER",
-        .text(nil),
-        "The cursor of the previous reply.",
-        fallback: "0"
-    )
-    fileprivate static let publicKey = Member(
-        "key",
-        .text(nil),
-        "The device's P-256 public key: 65 bytes, uncompressed, in base64url."
-    )
-    fileprivate static let signature = Member(
-        "signature",
-        .text(nil),
-        "By ECDSA with SHA-256, as DER or as the 64 bytes r and s, in base64url."
-    )
-    fileprivate static let challenge = Member("challenge", .text(nil), "The text to sign.")
-    fileprivate static let fence = Member(
-        "fence",
-        .integer(1...Int64.max),
-        "The lock's fencing number."
-    )
-    fileprivate static let newFields = Member("fields", .fields(minimum: 1), "The fields to set.")
-    fileprivate static let names = Member("names", .names, "The fields to remove.")
 }

@@ -22,6 +22,8 @@ struct Member: Sendable {
         /// An object of names and values, and the fewest that it may have.
         case fields(minimum: Int)
         case names
+        /// Like `names`, but fewer, and after their number.
+        case countedNames
         case handles
         /// An object. In a request its members are all required, and follow the keyword.
         case object([Member])
@@ -29,6 +31,8 @@ struct Member: Sendable {
         case list(String, [Member])
         /// No member, but the place of the request's key among the arguments.
         case key(KeyUse)
+        /// No member, but a keyword that the command always gets.
+        case word
     }
 
     /// What a command gets for the header `Idempotency-Key`.
@@ -44,7 +48,7 @@ struct Member: Sendable {
     let name: String
     let kind: Kind
     let summary: String
-    /// The word that precedes the value among the arguments.
+    /// The words that precede the value among the arguments.
     var keyword: String?
     var isRequired = false
     /// The argument for a member that is absent.
@@ -111,7 +115,9 @@ struct Member: Sendable {
     /// Appends the keyword and the arguments for `value`.
     func append(_ value: JSONInput, to arguments: inout [[UInt8]]) throws(Problem) {
         if case (.flag, .flag(false)) = (kind, value) { return }
-        if let keyword { arguments.append(Array(keyword.utf8)) }
+        if let keyword {
+            arguments += keyword.utf8.split(separator: UInt8(ascii: " ")).map(Array.init)
+        }
         switch (kind, value) {
         case (.flag, .flag): break
         case (.text(let length), .text), (.bytes(let length), _):
@@ -126,6 +132,10 @@ struct Member: Sendable {
             try checkKind(ofToken: text)
             arguments.append(Array(text))
         case (.names, .list(let names)) where 1...RequestBounds.fieldsMax ~= names.count:
+            for name in names { arguments.append(try bytes(name, nil)) }
+        case (.countedNames, .list(let names))
+        where 1...RequestBounds.listedFieldsMax ~= names.count:
+            arguments.append(Array(String(names.count).utf8))
             for name in names { arguments.append(try bytes(name, nil)) }
         case (.handles, .list(let handles)) where 1...AliveRequest.handlesMax ~= handles.count:
             for handle in handles {
@@ -200,12 +210,14 @@ struct Member: Sendable {
             case .flag: "true or false"
             case .id, .refreshToken, .idOrRefreshToken: "a string"
             case .names: "a list\(span(1...RequestBounds.fieldsMax)) names, each a string \(bytes)"
+            case .countedNames:
+                "a list\(span(1...RequestBounds.listedFieldsMax)) names, each a string \(bytes)"
             case .handles:
                 "a list\(span(1...AliveRequest.handlesMax)) handles, each a string of "
                     + "\(SessionHandle.byteCount) characters"
             case .fields(let minimum):
                 "an object\(span(minimum...RequestBounds.fieldsMax)) fields, each a string \(bytes)"
-            case .object, .list, .key: "an object"
+            case .object, .list, .key, .word: "an object"
             }
         return Problem(.invalidMember, "'\(name)' must be \(expected)")
     }

@@ -222,7 +222,7 @@ package struct OpenAPI {
         var schema: Members
         switch member.kind {
         case .text(let length): schema = string(length)
-        case .id, .refreshToken, .idOrRefreshToken, .key: schema = string(nil)
+        case .id, .refreshToken, .idOrRefreshToken, .key, .word: schema = string(nil)
         case .bytes(let length):
             schema = [("anyOf", [.object(string(length)), Self.reference("Base64")])]
         case .choice(let words):
@@ -240,6 +240,9 @@ package struct OpenAPI {
                 type("object") + [("additionalProperties", bytes)]
                 + count("Properties", from: minimum)
         case .names: schema = type("array") + [("items", bytes)] + count("Items", from: 1)
+        case .countedNames:
+            schema = type("array") + [("items", bytes), ("minItems", .number(1))]
+            schema.append(("maxItems", .number(RequestBounds.listedFieldsMax)))
         case .handles:
             let handle = self.schema(of: Member("", .handle, ""), isRequest: isRequest)
             schema = type("array") + [("items", handle)]

@@ -63,6 +63,12 @@ extension Endpoint.Reply {
                         .optional("last_place", .bytes(nil), "With places: its label."),
                         .optional("places", .text(nil), "Since the login: moved or two-places."),
                         .optional("attached", .integer(nil), "1 for the key of a middleware."),
+                        .optional("parent", .text(nil), "The handle of the session's parent."),
+                        .optional(
+                            "fields",
+                            .fields(minimum: 0),
+                            "The requested fields that exist."
+                        ),
                     ]
                 ),
                 "Oldest first."
@@ -103,6 +109,10 @@ extension Endpoint.Reply {
             .label("by", "Who ended the session."),
             .label("ip", "The holder's address."),
             .optional("successor", .text(nil), "The handle that replaces this one."),
+            .optional("summary", .text(nil), "For a theft: the incident in one sentence."),
+            .optional("other_ip", .bytes(nil), "For a theft: the address with the newer token."),
+            .optional("device", .bytes(nil), "For a theft: the name of the session's device."),
+            .optional("outcome", .text(nil), "For a theft: ended or reported."),
         ]
     )
 

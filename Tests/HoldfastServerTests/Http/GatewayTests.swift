@@ -40,21 +40,6 @@ struct GatewayTests {
         #expect(try tokens(forwarded) == [] && tokens("Authorization: Bearer") == [])
     }
 
-    @Test("a request in which the application may replace the id gets no new one")
-    func plainViews() throws {
-        func isPlain(_ headers: String) throws -> Bool {
-            try HttpRequest.get("/auth/forward", headers).isPlainView
-        }
-        let link = "X-Forwarded-Uri: /callback?code=1\r\nSec-Fetch-Site: "
-        let views = ["X-Forwarded-Method: GET", "X-Forwarded-Uri: /", link + "same-origin"]
-        #expect(try views.allSatisfy(isPlain))
-        let changes = [
-            "X-Forwarded-Method: POST", "Content-Type: application/json", link + "cross-site",
-            link + "none", "X-Forwarded-Uri: /?token=1",
-        ]
-        #expect(try !changes.contains(where: isPlain))
-    }
-
     @Test("the highest level in the query counts, and an empty or invalid one admits no login")
     func levels() throws {
         func level(_ query: String) throws -> UInt64 {

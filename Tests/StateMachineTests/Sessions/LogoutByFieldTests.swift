@@ -1,4 +1,4 @@
-// SESSION REVOKEALL with WHERE.
+// SESSION REVOKEALL with WHERE and UPTO.
 
 import Bytes
 import Testing
@@ -49,5 +49,27 @@ struct LogoutByFieldTests {
         var reader = ByteReader(writer.bytes)
         #expect(try Command(from: &reader) == .revokeAll(revoke))
         #expect(Command.revokeAll(revoke).level == .sixth)
+    }
+
+    @Test("spares only sessions whose field is a larger number")
+    func bound() throws {
+        var machine = StateMachine.latest
+        for (number, time) in [(1, "100"), (2, "101"), (3, "soon"), (4, nil), (5, "99")] {
+            var create = login(number, "alice")
+            create.fields = time.map { [SessionField(name: bytes("at"), value: bytes($0))] } ?? []
+            _ = machine.apply(.create(create))
+        }
+        var revoke = logout("a")
+        revoke.bound = FieldBound(name: bytes("at"), limit: 100)
+        for (condition, count) in [(revoke.condition, 0), (nil, 4)] {
+            revoke.condition = condition
+            var writer = ByteWriter()
+            Command.revokeAll(revoke).encode(into: &writer)
+            var reader = ByteReader(writer.bytes)
+            let logged = try Command(from: &reader)
+            #expect(logged == .revokeAll(revoke) && logged.level == .latest)
+            #expect(machine.apply(logged) == .revoked(count))
+        }
+        #expect(machine.list(bytes("alice")).map(\.handle) == [handle(2)])
     }
 }

@@ -34,6 +34,23 @@ extension StateMachine {
         eventBatch(after: id, limit: limit, includesAdminEvents ? .all : .allSessions)?.events
     }
 
+    /// Validates the id `pair` of a session as a leader does.
+    mutating func use(_ number: Int, pair: Int? = nil) {
+        let request = ValidateSession(
+            handle: handle(number),
+            digest: StateMachineTests.digest(pair ?? number),
+            purpose: .use
+        )
+        if validate(request, now: time).followUp == .logFirstUse {
+            _ = apply(.firstUse([FirstUse(request)]))
+        }
+    }
+
+    /// Whether the invariants hold, and a snapshot restores the same state.
+    var isConsistent: Bool {
+        fullCheck.isEmpty && (try? StateMachine(snapshot: encodedSnapshot()))?.digest == digest
+    }
+
     var fullCheck: [String] { checkInvariants() }
 }
 
@@ -230,7 +247,7 @@ struct CommandSource {
         policy.grace = limit(60_000)
         if random.below(4) == 0 { policy.cap = .evictAbove(UInt32(1 + random.below(3))) }
         if random.below(4) == 0 { policy.tombstoneRetention = .seconds(900) }
-        policy.reuse = random.below(2) == 0 ? .report : .end
+        policy.reuse = random.below(2) == 0 ? .tokens : .end
         policy.binding.action = random.below(2) == 0 ? .refuse : .warn
         return policy
     }

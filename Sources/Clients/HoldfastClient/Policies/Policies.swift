@@ -129,12 +129,14 @@ public struct Policy: Hashable, Sendable {
         case warn
     }
 
-    /// The action when a rotated token is presented after its grace period.
+    /// Which old secrets end their session. Each is recorded as an event.
     public enum ReuseRule: String, Hashable, Sendable {
-        /// An event is recorded.
-        case report
-        /// An event is recorded, and the session ends.
+        /// An old refresh token does; a rotated token does not.
+        case tokens
+        /// Both do.
         case end
+        /// Neither does.
+        case report
     }
 
     /// 1 to 64 visible ASCII characters. `default` applies to sessions without a policy.
@@ -158,7 +160,7 @@ public struct Policy: Hashable, Sendable {
     public var grace: Duration?
     /// The action when a rotated token is presented after its grace period, or an old refresh
     /// token.
-    public var reuse = ReuseRule.report
+    public var reuse = ReuseRule.tokens
     /// How long the cluster remembers a session that was ended; at least ten minutes.
     public var remember: Duration?
     /// How much of the network address must match.
@@ -213,7 +215,7 @@ extension Policy {
         try arguments.addSeconds("ROTATE", rotateAfter, minimum: 1)
         try arguments.addSeconds("REFRESH", tokenLifetime, minimum: 1)
         try arguments.addSeconds("GRACE", grace, minimum: 0)
-        arguments.addOption("REUSE", reuse.rawValue)
+        if reuse != .tokens { arguments.addOption("REUSE", reuse.rawValue) }
         try arguments.addSeconds("REMEMBER", remember, minimum: 0)
         arguments.addOption("IP", address.rawValue)
         arguments.addOption("AGENT", agent.rawValue)
@@ -239,6 +241,10 @@ extension ListedPolicy {
         if map.has("refresh") { policy.tokenLifetime = try map.optionalSeconds("refresh") }
         policy.grace = try map.optionalSeconds("grace")
         policy.reuse = try map.choice("reuse")
+        // A node of the previous release does not list it, and has no way to opt out.
+        if policy.reuse == .report, (try? map.text("token-reuse")) != "report" {
+            policy.reuse = .tokens
+        }
         policy.remember = try map.optionalSeconds("remember")
         policy.address = try Self.address(try map.text("ip-bits"))
         policy.agent = try map.choice("agent")

@@ -56,8 +56,11 @@ public struct SessionOptions: Sendable {
     /// ``Sessions/refresh(_:from:assurance:methods:proof:deadline:)``.
     public var issuesRefreshToken = false
     /// The token of a guest's session, which the login ends. The new session gets its fields,
-    /// except those in ``fields``. A session with an assurance level passes on no fields.
+    /// except those in ``fields``. Only a subject that begins with `guest:` passes on fields.
     public var guest: SessionToken?
+    /// The token of a session of the same subject, with which the new session ends. Use it for a
+    /// web view or a browser that an app opens logged in.
+    public var parent: SessionToken?
     /// A random text of at most 256 bytes, such as a UUID. For ten minutes, another call with the
     /// same key, subject and options returns the same session.
     public var requestKey: String?
@@ -95,6 +98,7 @@ extension SessionOptions {
         try arguments.addLogin(assurance, methods)
         if issuesRefreshToken { arguments.add("REFRESH") }
         arguments.addOption("FROM", guest?.rawValue)
+        arguments.addOption("PARENT", parent?.rawValue)
         guard keyProof == nil || publicKey == nil else {
             throw .invalid("set either keyProof or publicKey")
         }

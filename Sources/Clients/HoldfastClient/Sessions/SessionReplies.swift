@@ -218,7 +218,9 @@ extension SessionInfo {
             lastPlace: map.has("last-place") ? try map.text("last-place") : nil,
             placeAlert: map.has("places")
                 ? ValidSession.PlaceAlert(rawValue: try map.text("places")) : nil,
-            isAttached: map.has("attached")
+            isAttached: map.has("attached"),
+            parent: map.has("parent") ? try map.handle("parent") : nil,
+            fields: try map.fields().dictionary
         )
     }
 }

@@ -183,6 +183,10 @@ public struct SessionInfo: Hashable, Sendable {
     /// Whether it is a middleware's key that `SESSION ATTACH` has given an owner. Its uses are not
     /// recorded.
     public var isAttached = false
+    /// The handle of its ``SessionOptions/parent``.
+    public var parent: SessionHandle?
+    /// The fields that were requested and exist.
+    public var fields: [String: [UInt8]] = [:]
 }
 
 /// The fields of a session to return.

@@ -139,6 +139,20 @@ public struct SessionEvent: Hashable, Sendable {
     public var ip: String
     /// The session's new handle, if the event is a rotation.
     public var successor: SessionHandle?
+    /// What else is known if a replaced token of a live session was presented.
+    public var incident: Incident?
+
+    /// A sign that two parties have had a session's token. Either may be its owner.
+    public struct Incident: Hashable, Sendable {
+        /// The address of the party with the newer token; empty if it is not known.
+        public var otherIP: String
+        /// The label of the session's device; empty if not given.
+        public var device: String
+        /// Whether the incident has ended the session.
+        public var hasEnded: Bool
+        /// All of it in one English sentence.
+        public var summary: String
+    }
 }
 
 /// Pages of events; see ``Sessions/events(after:every:)``.
@@ -210,6 +224,13 @@ extension SessionEvent {
             by: try map.text("by"),
             ip: try map.text("ip"),
             successor: map.has("successor") ? try map.handle("successor") : nil
+        )
+        guard map.has("summary") else { return }
+        incident = Incident(
+            otherIP: try map.text("other-ip"),
+            device: try map.text("device"),
+            hasEnded: try map.text("outcome") == "ended",
+            summary: try map.text("summary")
         )
     }
 }

@@ -10,15 +10,15 @@ extension Sessions {
     /// progress still present it; rotating it again in that time returns the same new token. After
     /// the grace period it counts as revoked.
     ///
-    /// A rotation with `assurance` or `origin` counts as a new login. The old token never gains
-    /// rights: it neither gets the new assurance level nor can be exchanged for the new token.
+    /// A rotation with `assurance` or `origin` counts as a new login, and has no grace period
+    /// unless you ask for one. The old token never gains rights: it neither gets the new assurance
+    /// level nor can be exchanged for the new token.
     ///
     /// - Parameters:
     ///   - token: The session's token.
     ///   - grace: How long the old token remains valid, at most ten minutes, rounded up to seconds;
     ///     zero to end it at once, `nil` for the server's default.
-    ///   - assurance: The new assurance level, 1 to 3; `nil` to keep it. Only the current token can
-    ///     raise it.
+    ///   - assurance: The new assurance level, 1 to 3; `nil` to keep it.
     ///   - origin: The origin that the session is bound to from now on; `nil` to keep it. Set it
     ///     only if the holder has just authenticated: otherwise a thief could bind the session to
     ///     their own origin.
@@ -75,6 +75,21 @@ extension Sessions {
             boundTo: origin,
             deadline: deadline
         )
+    }
+
+    /// Gives a session a new token, and keeps the old one valid until the new one is used. Call it
+    /// when ``ValidSession/mustRotate`` is set: a lost response then logs no user out.
+    ///
+    /// - Parameters:
+    ///   - token: The session's token.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The session with its new token, or how the session ended.
+    /// - Throws: ``HoldfastError``. The old token then stays valid.
+    public func rotateUntilUsed(_ token: SessionToken, deadline: Duration? = nil)
+        async throws(HoldfastError) -> Rotation
+    {
+        let arguments = Arguments("SESSION", "ROTATE", token.rawValue, "GRACE", "UNTIL-USED")
+        return try Rotation(try await send(arguments, token.id.handle.slot, .idempotent, deadline))
     }
 
     /// Gives a session a token that the caller chose; see ``create(_:for:_:deadline:)``.

@@ -165,7 +165,8 @@ public struct Sessions: Sendable {
         try await revoke(token.rawValue, token.id.handle.slot, reason, actor, deadline)
     }
 
-    /// Permanently ends a session, by its handle.
+    /// Permanently ends a session, by its handle. If that comes from a user, call
+    /// ``revoke(_:of:reason:by:deadline:)`` instead.
     ///
     /// - Parameters:
     ///   - handle: The session's handle.
@@ -263,7 +264,25 @@ public struct Sessions: Sendable {
         of subject: String,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> [SessionInfo] {
-        let arguments = Arguments("SESSION", "LIST", subject)
+        try await sessions(of: subject, fields: [], deadline: deadline)
+    }
+
+    /// Lists the live sessions of a subject with some of their fields, such as push tokens.
+    ///
+    /// - Parameters:
+    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
+    ///   - fields: The names of at most 16 fields, for ``SessionInfo/fields``.
+    ///   - deadline: Time limit for the whole call.
+    /// - Returns: The sessions, in the server's order.
+    /// - Throws: ``HoldfastError``.
+    public func sessions(
+        of subject: String,
+        fields: [String],
+        deadline: Duration? = nil
+    ) async throws(HoldfastError) -> [SessionInfo] {
+        var arguments = Arguments("SESSION", "LIST", subject)
+        if !fields.isEmpty { arguments.addOption("FIELDS", "\(fields.count)") }
+        for name in fields { arguments.add(name) }
         let reply = try await send(arguments, slot(of: subject), .read, deadline)
         guard case .array(let items) = reply else { throw .malformedReply("SESSION LIST") }
         return try items.map(SessionInfo.init)
@@ -281,6 +300,7 @@ public struct Sessions: Sendable {
     ) async throws(HoldfastError) -> Bool {
         var arguments = Arguments("SESSION", "REVOKE", tokenOrHandle)
         arguments.addOption("SUBJECT", subject)
+        if subject == nil, SessionHandle(rawValue: tokenOrHandle) != nil { arguments.add("HANDLE") }
         arguments.addOption("REASON", reason)
         arguments.addOption("BY", actor)
         return try await send(arguments, slot, .idempotent, deadline).count("REVOKE") > 0

@@ -132,6 +132,6 @@ extension SessionEvent {
             .init("kind", .text(kind.wireName)), .init("at", .date(of: time, by: offset)),
             .init("subject", .bulk(subject)), .init("reason", .bulk(reason)),
             .init("by", .bulk(actor)), .init("ip", .bulk(ip)), .init("count", .number(count)),
-        ] + applications.pair(naming: owner)
+        ] + incidentPairs + applications.pair(naming: owner)
     }
 }

@@ -207,7 +207,27 @@ extension SessionEvent {
             .init("subject", .bulk(subject)), .init("reason", .bulk(reason)),
             .init("by", .bulk(actor)), .init("ip", .bulk(ip)),
         ]
-        return successor.map { pairs + [.init("successor", .handle($0))] } ?? pairs
+        return pairs + (successor.map { [.init("successor", .handle($0))] } ?? incidentPairs)
+    }
+
+    var incidentPairs: [RESPPair] {
+        guard let incident else { return [] }
+        func part(_ words: String, _ text: ArraySlice<UInt8>) -> String {
+            guard !text.isEmpty else { return "" }
+            // A thief may have chosen the text, which must not read as a part of the sentence.
+            let line = TerminalText.line(Array(text))
+            return " \(words) \(NetworkAddress(text) == nil ? JSON.quote(line) : line)"
+        }
+        let secret = reason.elementsEqual("refreshed".utf8) ? "refresh token" : "id"
+        let summary =
+            "An old \(secret)\(part("of", subject))\(part("on", incident.device)) was presented"
+            + "\(part("from", ip)) after a newer one was issued\(part("to", incident.otherIP)); "
+            + (incident.hasEnded ? "the session was ended." : "the session was not ended.")
+        return [
+            .init("other-ip", .bulk(incident.otherIP)), .init("device", .bulk(incident.device)),
+            .init("outcome", .text(incident.hasEnded ? "ended" : "reported")),
+            .init("summary", .text(summary)),
+        ]
     }
 }
 

@@ -12,7 +12,7 @@
 //     ROTATE      the age at which a session's id should be replaced
 //     REFRESH     the lifetime of an id that comes with a refresh token; logins then need one
 //     GRACE       the longest time for which a replaced id stays valid; values above 600 act as 600
-//     REUSE       the action if a replaced id is presented after its grace period
+//     REUSE       which old secrets end their session: refresh tokens, ids too, or none
 //     REMEMBER    the minimum time for which a revoked session is reported as revoked; values below
 //                 600 act as 600
 //     IP, AGENT   how closely a client's address and user agent must match the session's
@@ -115,8 +115,9 @@ extension CommandTable {
             """
             HOLDFAST POLICY SET name [IDLE seconds] [TTL seconds] [MAX count <EVICT|REJECT>] \
             [COUNT <ALL|OWN>] [PLACES <ON|OFF>] [TOUCH seconds] \
-            [ROTATE seconds] [REFRESH seconds] [GRACE seconds] [REUSE <REPORT|END>] \
-            [REMEMBER seconds] [IP <OFF|EXACT|bits4/bits6>] [AGENT <OFF|FAMILY|EXACT>] \
+            [ROTATE seconds] [REFRESH seconds] [GRACE seconds] \
+            [REUSE <TOKENS|END|REPORT>] [REMEMBER seconds] \
+            [IP <OFF|EXACT|bits4/bits6>] [AGENT <OFF|FAMILY|EXACT>] \
             [PROOF seconds] [MISMATCH <REFUSE|STEP-UP|WARN>] [REVISION number] [SLOT slot]
             """,
             "Creates or replaces a policy.",
@@ -267,7 +268,12 @@ extension RequestReader {
         case "COUNT":
             policy.countsOwnSessions = try choice(frame, value, [("ALL", false), ("OWN", true)])
         case "PLACES": policy.hasPlaces = try choice(frame, value, [("ON", true), ("OFF", false)])
-        case "REUSE": policy.reuse = try choice(frame, value, [("REPORT", .report), ("END", .end)])
+        case "REUSE":
+            policy.reuse = try choice(
+                frame,
+                value,
+                [("TOKENS", .tokens), ("END", .end), ("REPORT", .report)]
+            )
         default: throw .syntax
         }
     }
@@ -320,6 +326,7 @@ extension SessionPolicy {
             .init("idle", seconds(idle)), .init("ttl", seconds(lifetime)), .init("max", max),
             .init("rotate", seconds(rotateAfter)), .init("grace", seconds(grace)),
             .init("reuse", .text(reuse == .end ? "end" : "report")),
+            .init("token-reuse", .text(reuse == .report ? "report" : "end")),
             .init("remember", seconds(tombstoneRetention)),
             .init("ip-bits", .text("\(binding.ipv4Bits)/\(binding.ipv6Bits)")),
             .init("agent", .text(binding.agent.wireName)),

@@ -13,7 +13,7 @@ extension CommandTable {
             SESSION CREATE subject [ID id|REQ text] [REFRESH] [FROM guest-id] [IDLE seconds] \
             [TTL seconds] [POLICY name] [IP address] [AGENT agent] [DEVICE label] [AAL level] \
             [AMR methods] [KEY <public-key|proof>] [CHALLENGE] [MAX count <REJECT|EVICT>] \
-            [PLACE label] [DEVICE-ID text] [SET <field value>...]
+            [PLACE label] [DEVICE-ID text] [PARENT parent-id] [SET <field value>...]
             """,
             "Creates a session, and returns its id.",
             .app,
@@ -40,10 +40,19 @@ private struct LoginOptions {
         guard proof == nil || refreshes else {
             throw ErrorReply("ERR a proof as KEY binds the refresh token; ask for one with REFRESH")
         }
+        guard create.parent == nil || create.cap == .unlimited && !create.awaitsGuest else {
+            throw ErrorReply("ERR PARENT goes with neither MAX nor FROM")
+        }
         guard !create.isBindable || !refreshes && create.key == nil else {
             throw ErrorReply("ERR CHALLENGE is for a browser's login, without REFRESH and KEY")
         }
     }
+}
+
+extension ErrorReply {
+    static let noParent = ErrorReply(
+        "CONFLICT PARENT must be a valid id of the same subject, and have no parent itself"
+    )
 }
 
 extension RequestReader {
@@ -129,6 +138,15 @@ extension RequestReader {
                 // It may be any text that a browser sent.
                 options.guest = frame.withBytes(try option.value()) { SessionID(parsing: $0) }
                 create.awaitsGuest = true
+            case "PARENT":
+                guard let id = frame.withBytes(try option.value(), { SessionID(parsing: $0) })
+                else {
+                    throw .noParent
+                }
+                create.parent = ParentID(
+                    handle: id.handle,
+                    digest: secrets.digest(ofSecret: id.secret)
+                )
             case "KEY":
                 let index = try option.value()
                 if frame.bytes(index).contains(UInt8(ascii: ".")) {

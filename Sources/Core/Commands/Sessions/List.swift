@@ -13,7 +13,7 @@ import StateMachine
 extension CommandTable {
     static let list: [CommandRow] = [
         .init(
-            "SESSION LIST subject [AFTER cursor] [COUNT count]",
+            "SESSION LIST subject [AFTER cursor] [COUNT count] [FIELDS count name...]",
             "Lists the live sessions of a subject.",
             .app,
             .sessions,
@@ -27,6 +27,8 @@ struct ListQuery: Sendable {
     var after: UInt64 = 0
     /// `nil` for all sessions, in an array instead of a page.
     var count: Int?
+    /// The names of the fields to return.
+    var fields: [ArraySlice<UInt8>] = []
 
     /// Above all sequence numbers.
     private static let firstKeyNumber: UInt64 = 1 << 62
@@ -37,6 +39,18 @@ struct ListQuery: Sendable {
             case .bulk(let text)? = entry["handle"], let handle = SessionHandle(text)
         else { return nil }
         return firstKeyNumber | (UInt64(clamping: time) % (1 << 42)) << 20 | handle.low >> 44
+    }
+
+    /// Returns each named field that the session has, once.
+    fileprivate func fields(of session: SessionView) -> [SessionField] {
+        guard !fields.isEmpty else { return [] }
+        return session.fields.filter { fields.contains($0.name) }.map {
+            SessionField(name: session.detached($0.name), value: session.detached($0.value))
+        }
+    }
+
+    fileprivate func entry(_ pairs: [RESPPair], with found: [SessionField]) -> RESPValue {
+        .map(fields.isEmpty ? pairs : pairs + [.init("fields", .fields(found))])
     }
 
     /// Returns the reply for entries in their order.
@@ -75,20 +89,29 @@ extension RequestReader {
             let rest = machine.list(subject[...], in: id).drop { $0.sequence <= query.after }
             let page = rest.prefix(query.count ?? .max)
             let keys = machine.keyspace.attachments(of: subject[...], in: databases.numbers)
+            let fields = page.map(query.fields(of:))
+            let bytes = fields.joined().reduce(0) { $0 + $1.name.count + $1.value.count }
+            guard bytes <= RequestBounds.listedFieldBytesMax else {
+                return .error("ERR these fields are too large for one reply; ask with COUNT 100")
+            }
+            let entries = zip(page, fields).map { query.entry(machine.listed($0), with: $1) }
             return query.reply(
-                page.map(machine.listed) + keys.compactMap(machine.listed),
+                entries + keys.compactMap(machine.listed).map { query.entry($0, with: []) },
                 lastSequence: page.last.map { .text("\($0.sequence)") },
                 hasMore: rest.count > page.count
             )
         }
         return .keyed(
             slot: frame.slot(2),
-            action: .read(read, over: .sessions(of: subject, in: id))
+            action: .read(
+                read,
+                over: .sessions(of: subject, in: id, withFields: !query.fields.isEmpty)
+            )
         )
     }
 
     func listQuery(_ frame: RequestFrame) throws(ErrorReply) -> ListQuery {
-        var query = ListQuery(count: frame.count > 3 ? RequestBounds.pageDefault : nil)
+        var query = ListQuery()
         var option = OptionCursor(frame, from: 3)
         while option.next() {
             switch option.keyword {
@@ -98,7 +121,16 @@ extension RequestReader {
                 else {
                     throw ErrorReply("ERR invalid cursor; start with 0")
                 }
-                query.after = cursor
+                (query.after, query.count) = (cursor, query.count ?? RequestBounds.pageDefault)
+            case "FIELDS":
+                let count = try integer(frame, option.value())
+                guard 1...Int64(RequestBounds.listedFieldsMax) ~= count else {
+                    throw ErrorReply(
+                        "ERR FIELDS takes a count of 1 to \(RequestBounds.listedFieldsMax), then the names"
+                    )
+                }
+                let first = try option.value(count: Int(count))
+                query.fields = (first..<first + Int(count)).map { frame.bytes($0)[...] }
             case "COUNT": query.count = try pageSize(frame, option.value())
             default: throw .syntax
             }
@@ -117,25 +149,24 @@ extension RequestReader {
 extension StateMachine {
     /// Returns `nil` if the key does not exist. Its fields are those of any session, for clients
     /// that expect them; a key without an expiry ends with the year 9999.
-    fileprivate func listed(_ key: Attachment) -> RESPValue? {
+    fileprivate func listed(_ key: Attachment) -> [RESPPair]? {
         guard let record = keyspace.find(key.key) else { return nil }
         let end =
             keyspace.records.deadline(record).map(dateOffset.date)?.millisecondsSince1970
             ?? 253_402_300_799_000
         let times = ["created-at", "issued-at", "logged-in-at", "last-used-at"]
-        return .map(
+        return
             [.init("handle", .handle(key.handle)), .init("version", .integer(0))]
-                + times.map { RESPPair(key: .text($0), value: .date(of: key.time, by: dateOffset)) }
-                + [
-                    .init("idle-expires-at", .null), .init("expires-at", .number(end)),
-                    .init("ip", .bulk(key.ip)), .init("agent", .bulk(key.agent)),
-                    .init("device", .bulk(key.device)), .init("aal", .integer(0)),
-                    .init("policy", .text("")), .init("attached", .integer(1)),
-                ]
-        )
+            + times.map { RESPPair(key: .text($0), value: .date(of: key.time, by: dateOffset)) }
+            + [
+                .init("idle-expires-at", .null), .init("expires-at", .number(end)),
+                .init("ip", .bulk(key.ip)), .init("agent", .bulk(key.agent)),
+                .init("device", .bulk(key.device)), .init("aal", .integer(0)),
+                .init("policy", .text("")), .init("attached", .integer(1)),
+            ]
     }
 
-    fileprivate func listed(_ session: SessionView) -> RESPValue {
+    fileprivate func listed(_ session: SessionView) -> [RESPPair] {
         var pairs = session.listed(agent: agent(of: session), dateOffset)
         if let (label, ip) = lastPlace(of: session) {
             pairs.append(.init("last-ip", .bulk(session.detached(ip))))
@@ -144,7 +175,8 @@ extension StateMachine {
                 pairs.append(.init("places", .text(alert == .moved ? "moved" : "two-places")))
             }
         }
-        return .map(pairs)
+        if let parent = session.parent { pairs.append(.init("parent", .handle(parent))) }
+        return pairs
     }
 }
 

@@ -8,7 +8,7 @@ import StateMachine
 extension CommandTable {
     static let revoke: [CommandRow] = [
         .init(
-            "SESSION REVOKE <id|handle|token> [SUBJECT subject] [REASON text] [BY actor]",
+            "SESSION REVOKE <id|handle|token> [SUBJECT subject] [REASON text] [BY actor] [HANDLE]",
             "Ends a session.",
             .app,
             .sessions,
@@ -18,8 +18,8 @@ extension CommandTable {
         ).with([.servesGateway, .servesSupport, .asksAllGroups]),
         .init(
             """
-            SESSION REVOKEALL subject [WHERE field value] [EXCEPT <id|handle|token>] \
-            [REASON text] [BY actor]
+            SESSION REVOKEALL subject [WHERE field value] [UPTO field number] \
+            [EXCEPT <id|handle|token>] [REASON text] [BY actor]
             """,
             "Ends all sessions of a subject, or those with a field.",
             .app,
@@ -48,12 +48,21 @@ extension RequestReader {
         var revoke = RevokeSession(handle: handle, digest: digest)
         (revoke.family, revoke.application) = (family, application.id)
         if revoke.isByHandle { revoke.databases = application.databases }
+        var allowsHandle = false
         var option = OptionCursor(frame, from: 3)
         while option.next() {
             switch option.keyword {
+            case "HANDLE": allowsHandle = true
             case "SUBJECT": revoke.subject = try subject(frame, option.value())[...]
             default: try read(&option, into: &revoke.note)
             }
+        }
+        // Handles are public, and the text may be any user's cookie.
+        guard !revoke.isByHandle || allowsHandle || revoke.subject != nil else {
+            throw ErrorReply(
+                "ERR this is a handle, not an id; add SUBJECT and its owner, "
+                    + "or HANDLE if it does not come from a user"
+            )
         }
         return .keyed(slot: handle.slot, action: .write(.revoke(revoke)) { $0.reply })
     }
@@ -76,6 +85,13 @@ extension RequestReader {
                     throw ErrorReply("ERR the value after WHERE is larger than a session")
                 }
                 revoke.condition = field
+            case "UPTO":
+                guard revoke.bound == nil else { throw ErrorReply("ERR give UPTO only once") }
+                let index = try option.value(count: 2)
+                revoke.bound = FieldBound(
+                    name: try label(frame, index),
+                    limit: try integer(frame, index + 1)
+                )
             case "EXCEPT": revoke.except = try handle(frame, option.value())
             default: try read(&option, into: &revoke.note)
             }

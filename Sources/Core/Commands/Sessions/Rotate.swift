@@ -10,8 +10,8 @@ extension CommandTable {
     static let rotate: [CommandRow] = [
         .init(
             """
-            SESSION ROTATE id [ID new-id|REQ text] [GRACE seconds] [AAL level] [AMR methods] \
-            [IP address AGENT agent [PLACE label]]
+            SESSION ROTATE id [ID new-id|REQ text] [GRACE <seconds|UNTIL-USED>] [AAL level] \
+            [AMR methods] [IP address AGENT agent [PLACE label]]
             """,
             "Gives a session a new id.",
             .app,
@@ -29,7 +29,7 @@ extension RequestReader {
         var requestedID: SessionID?
         var key: ArraySlice<UInt8>?
         var methods: ArraySlice<UInt8>?
-        var grace = RequestBounds.defaultGraceSeconds
+        var grace: Milliseconds?
         var assurance: UInt8?
         var (client, hasAddress, hasAgent) = (ClientInfo(), false, false)
         var option = OptionCursor(frame, from: 3)
@@ -45,12 +45,11 @@ extension RequestReader {
             case "REQ": key = try requestKey(frame, option.value())
             case "AMR": methods = try label(frame, option.value())
             case "GRACE":
-                grace = try integer(frame, option.value())
-                guard 0...RequestBounds.graceSecondsMax ~= grace else {
-                    throw ErrorReply(
-                        "ERR GRACE must be 0 to \(RequestBounds.graceSecondsMax) seconds"
-                    )
-                }
+                let index = try option.value()
+                grace =
+                    frame.equals(index, "UNTIL-USED")
+                    ? RotateSession.untilUsed
+                    : try seconds(frame, index, minimum: 0, maximum: RequestBounds.graceSecondsMax)
             case "AAL": assurance = try self.assurance(frame, option.value())
             default:
                 if case "IP" = option.keyword { hasAddress = true }
@@ -68,13 +67,18 @@ extension RequestReader {
             successor: new.id.handle,
             successorDigest: new.digest,
             sealedSecret: secrets.seal(new.id, for: old)[...],
-            grace: .seconds(UInt64(grace))
+            grace: grace ?? Limits.defaultGrace
         )
         (rotate.assurance, rotate.methods, rotate.seed) = (assurance, methods, new.seed)
         if hasAddress, hasAgent {
             rotate.client = client
         } else if hasAddress || hasAgent || client.place != nil {
             throw ErrorReply("ERR give both IP and AGENT: the session is bound to the new values")
+        }
+        // A copy of the old id must not outlive a login.
+        if rotate.isLogin { rotate.grace = grace ?? .zero }
+        guard !rotate.isLogin || grace != RotateSession.untilUsed else {
+            throw ErrorReply("ERR GRACE UNTIL-USED is not for a login; leave it out")
         }
         let action = Action.write(.rotate(rotate)) { self.reply(to: $0, rotating: old, to: new) }
         return .keyed(slot: old.handle.slot, action: action)

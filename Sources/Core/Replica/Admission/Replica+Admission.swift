@@ -40,8 +40,7 @@ extension Replica {
     ) {
         switch request {
         case .write(var command):
-            // The previous release cannot read these, and has no attached keys.
-            if machine.level < .latest { command.databases = .all }
+            command.lower(to: machine.level)
             if let refusal = refusal(of: command) { return effects.answer(token, refusal) }
             guard space.admits(command) else { return effects.answer(token, .noSpace) }
             // With a limit on memory, a follower may only be waiting for its snapshot.

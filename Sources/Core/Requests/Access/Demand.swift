@@ -56,9 +56,12 @@ package struct Demand: Sendable {
         case .multiGroup(let operation): access = operation.stricterAccess ?? access
         case .keyed(let step):
             if !step.isPinned { subject = .slot }
+            if case .read(_, .sessions(_, _, withFields: true)) = step.action {
+                servesSupport = false
+            }
             guard case .write(let command, _) = step.action else { return }
             // The reply would show whether a field has a value.
-            if case .revokeAll(let revoke) = command { servesSupport = revoke.condition == nil }
+            if case .revokeAll(let revoke) = command { servesSupport = !revoke.readsFields }
             change =
                 switch command {
                 case .audited(.user, by: _): .users

@@ -102,7 +102,9 @@ extension ByteReader {
         // Check the tag before decoding, or commands could be nested without limit.
         var lookahead = self
         let tag = try lookahead.readUInt8()
-        guard tag < CommandTag.inDatabases.rawValue, tag != CommandTag.limited.rawValue else {
+        guard tag < CommandTag.time.rawValue, tag != CommandTag.inDatabases.rawValue,
+            tag != CommandTag.limited.rawValue
+        else {
             throw .unknownTag(tag)
         }
         let command = with(try Command(from: &self), \.databases, databases)
@@ -121,9 +123,8 @@ extension ByteReader {
         case .revoke, .revoke3:
             let level: ClusterLevel = tag == CommandTag.revoke.rawValue ? .first : .third
             return .revoke(with(try RevokeSession(from: &self, at: level), \.application, id))
-        case .revokeAll, .revokeAll6:
-            let level: ClusterLevel = tag == CommandTag.revokeAll.rawValue ? .first : .sixth
-            return .revokeAll(with(try RevokeSubject(from: &self, at: level), \.application, id))
+        case .revokeAll, .revokeAll6, .revokeAll7:
+            return .revokeAll(with(try RevokeSubject(from: &self, tag: tag), \.application, id))
         case .changeSubject:
             return .changeSubject(with(try ChangeSubject(from: &self), \.application, id))
         case .forget, .forgetKeys:

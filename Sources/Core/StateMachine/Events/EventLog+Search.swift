@@ -127,7 +127,13 @@ extension EventLog.Chunk {
                 let reason = take(number())
                 take(number())  // actor
                 take(number())  // ip
-                if kind.isSessionEvent { take(16 * number()) }  // successor
+                let tag = kind.isSessionEvent ? take(1)[0] : 0
+                if tag == Incident.tag {
+                    take(number())
+                    take(number() + 1)
+                } else {
+                    take(16 * UInt64(tag))  // successor
+                }
                 if matches(
                     .init(
                         id: id,

@@ -114,6 +114,8 @@ package struct SessionEvent: Equatable, Sendable {
     /// The address of the request; empty if none was given.
     package var ip: ArraySlice<UInt8> = []
     package var successor: SessionHandle?
+    /// For the use of a replaced id or token of a live session.
+    package var incident: Incident?
     /// The number of occurrences, for aggregated events.
     package var count: UInt64 = 0
 
@@ -158,7 +160,7 @@ extension SessionView {
 //     index - previous event's index | ordinal | kind u8 | owner u8, unless it is 0 | time
 //     handle (16 bytes) for a session event, otherwise count
 //     subject | reason | actor | ip
-//     only for a session event: has successor u8 | if so, its handle
+//     only for a session event: 0, or 1 | the successor's handle, or 2 | an `Incident`
 
 extension ByteWriter {
     mutating func write(_ id: EventID) {
@@ -182,7 +184,10 @@ extension SessionEvent {
     static var hasOwner: UInt8 { 0x80 }
 
     /// At least the encoded size. The numbers, handles and lengths take less than 80 bytes.
-    var encodedBytesMax: Int { 96 + subject.count + reason.count + actor.count + ip.count }
+    var encodedBytesMax: Int {
+        96 + subject.count + reason.count + actor.count + ip.count
+            + (incident.map { $0.otherIP.count + $0.device.count } ?? 0)
+    }
 
     /// Encodes the event under `id`. `index` is the log index of the previous event in the chunk;
     /// only the difference is written.
@@ -197,7 +202,10 @@ extension SessionEvent {
         writer.writeLengthPrefixed(reason)
         writer.writeLengthPrefixed(actor)
         writer.writeLengthPrefixed(ip)
-        if kind.isSessionEvent { writer.writeOptional(successor) { $0.write($1) } }
+        guard kind.isSessionEvent else { return }
+        guard let incident else { return writer.writeOptional(successor) { $0.write($1) } }
+        writer.write(Incident.tag)
+        incident.encode(into: &writer)
     }
 
     init(from reader: inout ByteReader, after index: UInt64) throws(DecodeError) {
@@ -221,6 +229,11 @@ extension SessionEvent {
         actor = try reader.readLengthPrefixed(limit: Limits.reasonBytes)
         ip = try reader.readLengthPrefixed(limit: Limits.labelBytes)
         guard kind.isSessionEvent else { return }
-        successor = try reader.readFlag() ? try reader.readHandle() : nil
+        switch try reader.readUInt8() {
+        case 0: break
+        case 1: successor = try reader.readHandle()
+        case Incident.tag: incident = try Incident(from: &reader)
+        case let tag: throw .unknownTag(tag)
+        }
     }
 }

@@ -106,6 +106,10 @@ extension Command {
         case .transaction(let transaction), .script(let transaction, _):
             transaction.calls.contains(where: \.isNew) ? .latest : .floor
         case .forget(let forget) where !forget.isInOwnGroup: .latest
+        case .create(let create) where create.parent != nil: .latest
+        case .rotate(let rotate) where rotate.grace == RotateSession.untilUsed: .latest
+        case .revokeAll(let revoke) where revoke.bound != nil: .latest
+        case .setPolicy(let policy) where policy.reuse == .report: .latest
         case .revoke, .revokeAll, .forget: databases == .all ? .floor : .latest
         case .sessionKeys(.add(let rule, _)): rule.remember == .zero ? .latest : .floor
         case .user(.add(let user)), .user(.addTo(_, let user)):
@@ -113,6 +117,16 @@ extension Command {
         case .user(.change(let change)): change.role == .backup ? .latest : .floor
         default: .floor
         }
+    }
+
+    /// Removes what the previous release cannot read, and has no need for: it has no attached
+    /// keys, and reports a reused token without being asked.
+    package mutating func lower(to level: ClusterLevel) {
+        guard level < .latest else { return }
+        databases = .all
+        guard case .setPolicy(var policy) = self, policy.reuse == .report else { return }
+        policy.reuse = .tokens
+        self = .setPolicy(policy)
     }
 }
 
@@ -162,6 +176,7 @@ enum CommandTag: UInt8 {
     case forgetKeys = 45
     /// A set of databases, and a command that can end their attached keys.
     case inDatabases = 46
+    case revokeAll7 = 47
     case time = 64
     case attest = 65
     case raiseLevel = 66
@@ -191,8 +206,7 @@ extension Command {
         case .renew(let fields): writer.write(.renew, fields.encode)
         case .revoke(let fields):
             writer.write(fields.level == .first ? .revoke : .revoke3, fields.encode)
-        case .revokeAll(let fields):
-            writer.write(fields.level == .first ? .revokeAll : .revokeAll6, fields.encode)
+        case .revokeAll(let fields): writer.write(fields.tag, fields.encode)
         case .setFields(let fields): writer.write(.setFields, fields.encode)
         case .unsetFields(let fields): writer.write(.unsetFields, fields.encode)
         case .takeField(let fields): writer.write(.takeField, fields.encode)
@@ -257,8 +271,8 @@ extension Command {
         case .renew: self = .renew(try .init(from: &reader))
         case .revoke: self = .revoke(try .init(from: &reader, at: .first))
         case .revoke3: self = .revoke(try .init(from: &reader, at: .third))
-        case .revokeAll: self = .revokeAll(try .init(from: &reader, at: .first))
-        case .revokeAll6: self = .revokeAll(try .init(from: &reader, at: .sixth))
+        case .revokeAll, .revokeAll6, .revokeAll7:
+            self = .revokeAll(try .init(from: &reader, tag: byte))
         case .setFields: self = .setFields(try .init(from: &reader))
         case .unsetFields: self = .unsetFields(try .init(from: &reader))
         case .takeField: self = .takeField(try .init(from: &reader))

@@ -98,7 +98,7 @@ package enum Refusal: Equatable, Sendable {
     /// A refresh with a login and one without have met in the grace period, or a pair that must be
     /// later than the last would get the same time.
     case tokenJustReplaced
-    /// A rotation without a grace period follows one that had it.
+    /// A rotation without a grace period repeats one that had it.
     case idJustReplaced
     /// A tentative refresh would end the session or its newest pair.
     case unconfirmed
@@ -106,6 +106,8 @@ package enum Refusal: Equatable, Sendable {
     case pairPending(MachineTime)
     /// The refresh would count as a theft, and its client has asked to be warned.
     case tokenOutdated
+    /// The parent is not a valid session of the same subject, or is a child itself.
+    case noParent
     /// The session is not new, or its login has not asked for a binding.
     case notBindable
     /// `Limits.subjectChangeBytes` is reached.

@@ -27,7 +27,7 @@ package struct SessionPolicy: Equatable, Sendable {
     /// Maximum grace period of a rotated id; `nil` for `Limits.rotationGrace`. Also the grace
     /// period of a refresh.
     package var grace: Milliseconds?
-    package var reuse = Reuse.report
+    package var reuse = Reuse.tokens
     /// Minimum time to keep a revoked session's tombstone. Values below `Limits.tombstoneFloor`
     /// have no effect.
     package var tombstoneRetention = Milliseconds.zero
@@ -39,11 +39,13 @@ package struct SessionPolicy: Equatable, Sendable {
 
     /// The action when a rotated id or an old refresh token is used: either somebody copied it, or
     /// its holder never received the new one.
+    /// Each logs an event. The store cannot tell which client is legitimate, so it can only end both.
     package enum Reuse: UInt8, Sendable {
-        /// Log an event.
-        case report = 0
-        /// Log an event and end the session: the store cannot tell which client is legitimate.
+        /// A refresh token ends the session (RFC 9700 4.14.2). An old tab may present an old id.
+        case tokens = 0
         case end = 1
+        /// From level 7 on; before, `tokens` acts so.
+        case report = 32
     }
 
     package init(name: ArraySlice<UInt8>, revision: UInt64) {
@@ -187,8 +189,8 @@ extension SessionPolicy {
         rotateAfter = try reader.readOptionalDuration()
         grace = try reader.readOptionalDuration()
         let flags = try reader.readUInt8()
-        guard flags < 32 else { throw .unknownTag(flags) }
-        reuse = flags & 1 == 0 ? .report : .end
+        guard flags < 64, let reuse = Reuse(rawValue: flags & 33) else { throw .unknownTag(flags) }
+        self.reuse = reuse
         (countsOwnSessions, hasPlaces) = (flags & 4 != 0, flags & 8 != 0)
         if flags & 2 != 0 { idLifetime = Milliseconds(try reader.readVarint()) }
         if flags & 16 != 0 {

@@ -69,15 +69,19 @@ extension StateMachine {
         if end == records.slots { sweep = nil }
     }
 
-    /// Returns what the sweep will do with a record that it has not reached.
-    private func pendingVerdict(on record: RecordID) -> PolicyVerdict {
-        guard let sweep, record >= sweep, isSession(record) else { return .unchanged }
-        return policies.verdict(on: SessionView(payload: records.payload(record)))
+    /// Returns what the sweep will do with a record that it has not reached, or the end of its
+    /// parent.
+    private func pendingVerdict(on record: RecordID, _ payload: [UInt8]) -> PolicyVerdict {
+        guard payload.first == RecordKind.session.rawValue else { return .unchanged }
+        let session = SessionView(payload: payload)
+        if session.isChild, let verdict = verdict(onChild: session) { return verdict }
+        guard let sweep, record >= sweep else { return .unchanged }
+        return policies.verdict(on: session)
     }
 
     /// Applies the policy to a session that the sweep has not reached, before any other change.
     mutating func applyPolicy(to record: RecordID) {
-        switch pendingVerdict(on: record) {
+        switch pendingVerdict(on: record, records.payload(record)) {
         case .unchanged: break
         case .clamped(let payload): store(SessionView(payload: payload), in: record)
         case .ended(let note, let time): revoke(record, note, at: time)
@@ -101,14 +105,13 @@ extension StateMachine {
 
     /// Returns the payload with any pending policy change applied; `nil` for an expired tombstone.
     func visiblePayload(_ record: RecordID) -> [UInt8]? {
-        switch pendingVerdict(on: record) {
+        let payload = records.payload(record)
+        switch pendingVerdict(on: record, payload) {
         case .unchanged:
-            let payload = records.payload(record)
             let isTombstone = payload.first == RecordKind.tombstone.rawValue
             return isTombstone && isExpired(record) ? nil : payload
         case .clamped(let payload): return payload
         case .ended(let note, let endedAt):
-            let payload = records.payload(record)
             let end = tombstoneDeadline(of: SessionView(payload: payload), endedAt: endedAt)
             guard end > time else { return nil }
             return SessionLayout.tombstone(

@@ -31,7 +31,7 @@ extension StateMachine {
         for handle in handles where visited < Self.livenessRecordsMax {
             let session = lastRecord(of: handle, visited: &visited).flatMap { liveView($0) }
                 .flatMap { $0.application == application ?? $0.application ? $0 : nil }
-            found.append(session?.liveness(at: max(now, time)) ?? .ended)
+            found.append(session.map { liveness(of: $0, at: max(now, time)) } ?? .ended)
         }
         return found
     }
@@ -49,16 +49,14 @@ extension StateMachine {
         }
         return current
     }
-}
 
-extension SessionView {
-    fileprivate func liveness(at now: MachineTime) -> Liveness {
-        guard deadline > now else { return .expiring }
-        let isDue = touchRule.isTouchDue(lastTouch: lastTouch, now: now)
+    private func liveness(of session: SessionView, at now: MachineTime) -> Liveness {
+        guard effectiveDeadline(of: session) > now else { return .expiring }
+        let isDue = session.touchRule.isTouchDue(lastTouch: session.lastTouch, now: now)
         return .alive(
-            handle,
-            loggedInAt: loggedInAt,
-            isTouchDue: isDue && countsUses
+            session.handle,
+            loggedInAt: session.loggedInAt,
+            isTouchDue: isDue && session.countsUses
         )
     }
 }

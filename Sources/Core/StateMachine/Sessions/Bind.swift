@@ -73,7 +73,9 @@ extension StateMachine {
         guard !session.hasRefreshTokens, session.tail.loginID != nil,
             time.duration(since: session.createdAt) < Limits.bindWindow
         else { return .refused(.notBindable) }
+        beginGrace(before: session)
         var tail = session.tail
+        tail.isUnused = false
         tail.tokens = RefreshTokens(
             family: bind.token.family,
             current: bind.token.token,

@@ -117,10 +117,34 @@ extension StateMachine {
         successor(of: link).flatMap { recordIfLive($0.record) }
     }
 
+    /// Returns the live session that the holder of this rotated id may still get: it has had no
+    /// login since. The id may then do whatever its successor may.
+    mutating func sharedSuccessor(of old: RecordID) -> RecordID? {
+        guard let link = TombstoneView(payload: records.payload(old)).link, link.graceEndsAt > time,
+            !link.sealedSecret.isEmpty, let live = liveSuccessor(of: link)
+        else { return nil }
+        let login = SessionView(payload: records.payload(live)).login
+        return login == link.login.limited(to: login) ? live : nil
+    }
+
+    /// Returns the tombstone that links to `handle`, in the chain from `first`.
+    func tombstone(linkingTo handle: SessionHandle, from first: RecordID) -> RecordID? {
+        var current = storedRecord(handle, hash: hash(handle)) == nil ? nil : first
+        while let old = current, !isSession(old),
+            let link = TombstoneView(payload: records.payload(old)).link
+        {
+            if link.handle == handle { return old }
+            current = record(of: link)
+        }
+        return nil
+    }
+
     /// Returns the record if its session is live. If the session has expired, or a pending policy
     /// change revokes it, ends the session and returns `nil`.
     mutating func recordIfLive(_ record: RecordID) -> RecordID? {
         applyPolicy(to: record)
+        // It may have ended with its parent, so long ago that no tombstone is left.
+        guard !records.isFree(record) else { return nil }
         guard !isExpired(record) else {
             expireIfDue(record)
             return nil

@@ -40,6 +40,8 @@ package struct CreateSession: Equatable, Sendable {
     package var place: [UInt8]?
     /// A digest of the device's id and the subject.
     package var deviceID: UInt64?
+    /// The session with which this one ends (`Parents.swift`).
+    package var parent: ParentID?
     package var application = ApplicationID.default
 
     package init(
@@ -79,14 +81,15 @@ package enum SubjectCap: Equatable, Sendable {
 
 extension CreateSession {
     var level: ClusterLevel {
+        if parent != nil { return .seventh }
         if needsProof || isBindable || place != nil || deviceID != nil { return .fourth }
         return seed == nil && refresh == nil && !awaitsGuest ? .first : .third
     }
 
     /// At least the size of the command, and of the session's record without its tail. The numbers,
-    /// digests and lengths of either take about 200 bytes, and the two lengths of a field up to 5.
+    /// digests and lengths of either take about 250 bytes, and the two lengths of a field up to 5.
     var encodedBytesMax: Int {
-        272 + Limits.placeBytes + SessionLayout.variableBytes(of: self) + 8 * fields.count
+        320 + Limits.placeBytes + SessionLayout.variableBytes(of: self) + 8 * fields.count
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -116,9 +119,12 @@ extension CreateSession {
         writer.writeOptional(refresh) { $0.write($1) }
         let switches: UInt8 = (awaitsGuest ? 1 : 0) | (needsProof ? 2 : 0) | (isBindable ? 4 : 0)
         let parts: UInt8 = (place == nil ? 0 : 8) | (deviceID == nil ? 0 : 16)
-        writer.write(switches | parts)
+        writer.write(switches | parts | (parent == nil ? 0 : 32))
         if let place { writer.writeLengthPrefixed(place[...]) }
         if let deviceID { writer.write(deviceID) }
+        guard let parent else { return }
+        writer.write(parent.handle)
+        writer.write(parent.digest)
     }
 
     init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
@@ -140,11 +146,14 @@ extension CreateSession {
         seed = try reader.readFlag() ? try reader.readSeed() : nil
         refresh = try reader.readFlag() ? try reader.readFirstToken() : nil
         let flags = try reader.readUInt8()
-        guard flags < 32 else { throw .unknownTag(flags) }
+        guard flags < 64 else { throw .unknownTag(flags) }
         (awaitsGuest, needsProof) = (flags & 1 != 0, flags & 2 != 0)
         isBindable = flags & 4 != 0
         if flags & 8 != 0 { place = try reader.readPlace() }
         if flags & 16 != 0 { deviceID = try reader.readUInt64() }
+        if flags & 32 != 0 {
+            parent = try ParentID(handle: reader.readHandle(), digest: reader.readDigest())
+        }
     }
 }
 
@@ -167,17 +176,26 @@ extension StateMachine {
             return .refused(.refreshTokenRequired)
         }
         guard !records.isFull else { return .refused(.recordLimitReached) }
+        let parent = create.parent.flatMap { self.parent($0, of: create) }
+        guard parent != nil || create.parent == nil else { return .refused(.noParent) }
         let subjectHash = hash(create.subject, in: create.application)
-        guard let evicted = enforceCap(for: create, under: policy, subjectHash: subjectHash) else {
+        let device = level.has(.replacedLogins) ? create.replacedDevice : nil
+        if let device {
+            endSessions(of: create.subject, hash: subjectHash, on: device, where: \.isUnusedLogin)
+        }
+        guard var evicted = enforceCap(for: create, on: device, under: policy, subjectHash) else {
             recordEvent(.limitReached, create)
             return .limitReached
         }
+        if let parent { evicted += admitChild(of: parent) }
         var view = SessionLayout.session(
             of: create,
             under: policy,
             at: time,
             sequence: nextSequence,
-            agent: retainAgent(create.agent, for: create.application)
+            agent: retainAgent(create.agent, for: create.application),
+            parent: parent.map { SessionView(payload: records.payload($0)) },
+            isUsed: device == nil
         )
         let record = insertRecord(view.payload, deadline: view.timer)
         sessions.insert(record, hash: handleHash)
@@ -238,14 +256,16 @@ extension StateMachine {
     }
 
     /// Applies the subject's session limit. Returns the number of evicted sessions, or `nil` if the
-    /// login is rejected.
+    /// login is rejected. Children count only toward `Limits.sessionsPerSubject`.
     private mutating func enforceCap(
         for create: CreateSession,
+        on device: UInt64?,
         under policy: SessionPolicy,
-        subjectHash: UInt32
+        _ subjectHash: UInt32
     ) -> Int? {
-        let own = policy.countsOwnSessions ? policy.cap : .unlimited
-        let all = policy.countsOwnSessions ? create.cap : create.cap.stricter(policy.cap)
+        var own = policy.countsOwnSessions ? policy.cap : .unlimited
+        var all = policy.countsOwnSessions ? create.cap : create.cap.stricter(policy.cap)
+        if create.parent != nil { (own, all) = (.unlimited, .unlimited) }
         let lowest = min(own.sessionsMax, all.sessionsMax)
         guard lowest > 0 else { return nil }
         let listed = subjects.sessions(of: create.subject, hash: subjectHash, in: records)
@@ -253,6 +273,8 @@ extension StateMachine {
         guard listed.count >= lowest else { return 0 }
         var live = liveSessions(of: create.subject, hash: subjectHash)
         records.steps &+= live.count * Steps.reference
+        let total = live.count
+        live.removeAll { SessionView(payload: records.payload($0)).isChild }
         var evicted: [RecordID] = []
         if own != .unlimited {
             let isDefault = policy.name == SessionPolicy.builtIn.name
@@ -260,28 +282,39 @@ extension StateMachine {
                 let name = SessionView(payload: records.payload($0)).policy
                 return name == policy.name || name.isEmpty && isDefault
             }
-            guard let oldest = excess(of: same, over: own) else { return nil }
+            guard let oldest = excess(of: same, over: own, on: device) else { return nil }
             evicted = oldest
             live.removeAll(where: Set(oldest).contains)
         }
-        guard let others = excess(of: live, over: all) else { return nil }
-        evicted += others
+        guard let others = excess(of: live, over: all, on: device),
+            total - evicted.count - others.count < Limits.sessionsPerSubject
+        else { return nil }
+        return evict(evicted + others)
+    }
+
+    /// Ends sessions for a limit, and returns their number.
+    mutating func evict(_ sessions: [RecordID]) -> Int {
         let note = RevocationReason.evicted.note
-        for record in evicted { revoke(record, note, at: time) }
-        counters.evicted &+= UInt64(evicted.count)
-        return evicted.count
+        for record in sessions { revoke(record, note, at: time) }
+        counters.evicted &+= UInt64(sessions.count)
+        return sessions.count
     }
 
     /// Returns the sessions that must end before one more fits; `nil` if the cap ends none.
-    private func excess(of live: [RecordID], over cap: SubjectCap) -> [RecordID]? {
+    private func excess(of live: [RecordID], over cap: SubjectCap, on device: UInt64?)
+        -> [RecordID]?
+    {
         let excess = live.count - cap.sessionsMax + 1
         guard excess > 0 else { return [] }
-        guard case .evictAbove = cap else { return nil }
         // The list is in the order of the ids, except that a refresh keeps its session's place.
         var oldest = live.map { (record: $0, session: SessionView(payload: records.payload($0))) }
         if oldest.contains(where: \.session.hasRefreshTokens) {
             oldest.sort { $0.session.issuedAt < $1.session.issuedAt }
         }
+        let replaced = device == nil ? [] : oldest.filter { $0.session.ownDevice == device }
+        if replaced.count >= excess { return replaced.prefix(excess).map(\.record) }
+        guard case .evictAbove = cap else { return nil }
+        if device != nil { oldest = replaced + oldest.filter { $0.session.ownDevice != device } }
         return oldest.prefix(excess).map(\.record)
     }
 }
@@ -292,5 +325,6 @@ extension SessionView {
     fileprivate func hasOtherRules(than create: CreateSession) -> Bool {
         create.policy != policy || create.assurance != assurance
             || create.key != bindingRecord.key?.hash || (create.refresh != nil) != hasRefreshTokens
+            || (create.parent != nil) != isChild
     }
 }

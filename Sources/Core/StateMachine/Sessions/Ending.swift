@@ -46,6 +46,7 @@ extension StateMachine {
             deadline = tombstoneDeadline(of: view, endedAt: time)
         }
         report(ending, of: view, at: endedAt)
+        if view.hasChildren { settleChildren(of: view, ending, at: endedAt) }
         guard deadline > time else { return removeTombstone(record) }
         let tombstone = SessionLayout.tombstone(
             of: payload,
@@ -67,7 +68,14 @@ extension StateMachine {
         tombstones -= 1
     }
 
+    mutating func expire(session record: RecordID) {
+        counters.sessionsExpired &+= 1
+        end(record, .expired)
+    }
+
+    /// Ends a session, unless it has just ended with its parent.
     mutating func revoke(_ record: RecordID, _ note: RevocationNote, at endedAt: MachineTime) {
+        guard isSession(record) else { return }
         counters.revoked &+= 1
         end(record, .revoked(note, at: endedAt))
     }

@@ -58,6 +58,9 @@ extension StateMachine {
             guard event.subject == forget.subject else { return }
             handles.append(event.handle)
             (event.subject, event.ip, event.actor) = ([], [], [])
+            event.incident = event.incident.map {
+                Incident(otherIP: [], device: [], hasEnded: $0.hasEnded)
+            }
             if !event.kind.hasFixedReasons, event.reason != ForgetSubject.note.reason {
                 event.reason = []
             }

@@ -57,7 +57,9 @@ extension StateMachine {
         let outcome = withLiveSession(handOver.handle, handOver.digest) { machine, record in
             let session = SessionView(payload: machine.records.payload(record))
             // The fields of a login, such as its role, must not pass to the next user of a browser.
-            guard session.assurance == 0 else {
+            let isGuest =
+                session.subject.starts(with: "guest:".utf8) || !machine.level.has(.safeSessions)
+            guard isGuest, session.assurance == 0 else {
                 machine.revoke(record, .handedOver, at: machine.time)
                 return .ended(.revoked)
             }

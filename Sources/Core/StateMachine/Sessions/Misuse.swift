@@ -98,11 +98,14 @@ extension StateMachine {
         event.reason = Array(tombstone.end.name.utf8)[...]
         (event.owner, event.ip) = (EventOwner(tombstone.application), misuse.ip)
         let live = tombstone.link == nil ? nil : liveSession(of: misuse.handle)
-        if let live { event.subject = SessionView(payload: records.payload(live)).subject }
         if live == nil, level.has(.histories) { event.subject = events.subject(of: tombstone) }
+        guard let live else { return events.append(event) }
+        let session = SessionView(payload: records.payload(live))
+        let ends = policy(of: session).reuse == .end
+        event.subject = session.subject
+        event.incident = incident(in: session, other: [], ends: ends)
         events.append(event)
-        guard let live, policy(of: SessionView(payload: records.payload(live))).reuse == .end
-        else { return }
+        guard ends else { return }
         revoke(live, RevocationNote(reason: Array("an old id was used".utf8)[...]), at: time)
     }
 }

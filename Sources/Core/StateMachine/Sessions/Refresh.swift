@@ -1,5 +1,5 @@
 // SESSION REFRESH. A session with refresh tokens has a short-lived id, and a token that gets the
-// next pair of id and token (RFC 9700 4.14). Its handle stays, and its record does not grow.
+// next pair of id and token (RFC 9700 4.14). Its handle stays, and it leaves no further record.
 //
 // All tokens of a session share one part, the family. So a token of the family that is neither the
 // current nor the previous one is known to be old, without a record for each.
@@ -107,26 +107,6 @@ extension RefreshSession {
     }
 }
 
-/// Records that the id of a refresh was used. It names the id, because a repeated refresh may have
-/// replaced that between the validation and this entry.
-package struct FirstUse: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var id: ShortDigest
-
-    package init(_ request: ValidateSession) {
-        (handle, id) = (request.handle, ShortDigest(request.digest))
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(id)
-    }
-
-    init(from reader: inout ByteReader) throws(DecodeError) {
-        (handle, id) = (try reader.readHandle(), try reader.readShortDigest())
-    }
-}
-
 extension SessionView {
     /// Returns when the current or the previous id ends; `nil` without refresh tokens.
     func end(ofID id: SecretDigest) -> MachineTime? {
@@ -184,6 +164,8 @@ extension StateMachine {
         let next = withNewPair(session, tokens, by: refresh, isRepeat: isRepeat)
         // A new address, user agent or list of methods may push the session over its size limit.
         guard next.isWithinSizeLimit else { return .refused(.tooLarge) }
+        confirmLogin(of: session)
+        if refresh.isLogin { disownChildren(of: session) }
         store(retainingAgent(of: noting(refresh, of: session, in: next)), in: record)
         if refresh.assurance != nil { raiseDevice(of: next) }
         agents.release(of: session, in: &keyspace)
@@ -248,6 +230,10 @@ extension StateMachine {
                 agent: refresh.client.agent.isEmpty ? agent(of: session) : refresh.client.agent
             )
         }
+        if level.has(.incidents) {
+            let address = refresh.client.ip.prefix(Limits.refreshAddressBytes)
+            tail.refreshedFrom = address == client?.ip ?? session.ip ? nil : address
+        }
         tail.tokens = tokens
         tail.seed = graceEndsAt > time ? KeptSeed(seed: refresh.seed, until: graceEndsAt) : nil
         let id = NewID(handle: session.handle, digest: refresh.nextID, sequence: session.sequence)
@@ -286,10 +272,18 @@ extension StateMachine {
     /// thief.
     private mutating func reportTheft(in record: RecordID, _ refresh: RefreshSession) -> Outcome {
         let session = SessionView(payload: records.payload(record))
-        let ends = policy(of: session).reuse == .end
+        let reuse = policy(of: session).reuse
+        let ends = reuse == .end || reuse == .tokens && level.has(.safeSessions)
         var tail = session.tail
         if ends || tail.tokens?.isReported == false {
-            report(.usedAfterEnd, of: session, "refreshed".utf8, refresh.client.ip)
+            var event = SessionEvent(.usedAfterEnd, of: session, at: time)
+            (event.reason, event.ip) = (ArraySlice("refreshed".utf8), refresh.client.ip)
+            event.incident = incident(
+                in: session,
+                other: tail.refreshedFrom ?? session.ip,
+                ends: ends
+            )
+            events.append(event)
         }
         if ends {
             revoke(record, RevocationReason.reused.note, at: time)
@@ -309,25 +303,5 @@ extension StateMachine {
         var event = SessionEvent(kind, of: session, at: time)
         (event.reason, event.ip) = (ArraySlice(reason), ip)
         events.append(event)
-    }
-
-    mutating func apply(_ uses: [FirstUse]) -> Outcome {
-        for use in uses {
-            guard let record = usableSession(of: use.handle) else { continue }
-            let session = SessionView(payload: records.payload(record))
-            guard session.tokens?.isUsed == false, ShortDigest(session.digest) == use.id else {
-                continue
-            }
-            var tail = session.tail
-            tail.tokens?.isUsed = true
-            if let tokens = tail.tokens, tokens.isForBrowser {
-                let graceEndsAt = time.advanced(by: policy(of: session).refreshGrace)
-                tail.tokens?.previousIDEndsAt = min(tokens.previousIDEndsAt, graceEndsAt)
-            }
-            tail.earlierLogin = nil
-            store(session.with(tail), in: record)
-            touch(record, at: time)
-        }
-        return .ok
     }
 }

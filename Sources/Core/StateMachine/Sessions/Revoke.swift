@@ -76,9 +76,14 @@ package struct RevokeSubject: Equatable, Sendable {
     package var except: SessionHandle?
     /// If set, ends only the sessions that have this field, and keeps the trust in all devices.
     package var condition: SessionField?
+    /// If set, spares the sessions in which this field is a larger number. From level 7 on.
+    package var bound: FieldBound?
     package var note: RevocationNote
     package var application = ApplicationID.default
     package var databases = DatabaseSet.all
+
+    /// Whether the result depends on the values of fields.
+    package var readsFields: Bool { condition != nil || bound != nil }
 
     package init(
         subject: ArraySlice<UInt8>,
@@ -91,25 +96,51 @@ package struct RevokeSubject: Equatable, Sendable {
     }
 }
 
+/// The largest number in a field, such as the time of a login at an identity provider.
+package struct FieldBound: Equatable, Sendable {
+    var name: ArraySlice<UInt8>
+    var limit: Int64
+
+    package init(name: ArraySlice<UInt8>, limit: Int64) { (self.name, self.limit) = (name, limit) }
+
+    /// A session without the field, or with another text in it, is within the bound.
+    fileprivate func isExceeded(by session: SessionView) -> Bool {
+        session.field(name).flatMap { Int64(String(decoding: $0.prefix(32), as: UTF8.self)) }
+            ?? .min > limit
+    }
+}
+
 extension RevokeSubject {
     static let stepsPerField = 32
 
-    var level: ClusterLevel { condition == nil ? .first : .sixth }
+    var tag: CommandTag { bound != nil ? .revokeAll7 : condition == nil ? .revokeAll : .revokeAll6 }
 
     func encode(into writer: inout ByteWriter) {
         writer.writeLengthPrefixed(subject)
         writer.writeOptional(except) { $0.write($1) }
         writer.write(note)
+        if let bound {
+            writer.writeLengthPrefixed(bound.name)
+            writer.write(UInt64(bitPattern: bound.limit))
+            writer.write(condition != nil)
+        }
         guard let condition else { return }
         writer.writeLengthPrefixed(condition.name)
         writer.writeLengthPrefixed(condition.value)
     }
 
-    init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
+    init(from reader: inout ByteReader, tag: UInt8) throws(DecodeError) {
         let subject = try reader.readLengthPrefixed(limit: Limits.subjectBytes)
         let except = try reader.readFlag() ? try reader.readHandle() : nil
         self.init(subject: subject, except: except, note: try reader.readNote())
-        guard level >= .sixth else { return }
+        guard tag != CommandTag.revokeAll.rawValue else { return }
+        if tag == CommandTag.revokeAll7.rawValue {
+            bound = FieldBound(
+                name: try reader.readLengthPrefixed(limit: Limits.fieldNameBytes),
+                limit: Int64(bitPattern: try reader.readUInt64())
+            )
+            guard try reader.readFlag() else { return }
+        }
         condition = SessionField(
             name: try reader.readLengthPrefixed(limit: Limits.fieldNameBytes),
             value: try reader.readLengthPrefixed(limit: Limits.sessionBytes)
@@ -156,23 +187,25 @@ extension StateMachine {
         guard isStorable(revoke.note) else { return .refused(.tooLarge) }
         let exempt = revoke.except.flatMap { liveSession(of: $0) }
         var keptDevice = exempt.flatMap { liveView($0)?.loginDevice?.digest }
-        var revoked = 0
-        for record in liveSessions(
+        // A child that is kept needs its parent.
+        let parent = exempt.flatMap { liveView($0)?.parent }
+        let live = liveSessions(
             of: revoke.subject,
             hash: hash(revoke.subject, in: revoke.application)
-        ) {
-            guard record != exempt else { continue }
-            if let wanted = revoke.condition {
-                let session = SessionView(payload: records.payload(record))
+        )
+        for record in live where record != exempt && isSession(record) {
+            let session = SessionView(payload: records.payload(record))
+            guard session.handle != parent else { continue }
+            if revoke.readsFields {
                 records.steps &+= session.fieldCount * RevokeSubject.stepsPerField
-                guard session.field(wanted.name) == wanted.value else { continue }
+                guard revoke.condition.map({ session.field($0.name) == $0.value }) != false,
+                    revoke.bound?.isExceeded(by: session) != true
+                else { continue }
             }
-            if let kept = keptDevice, liveView(record)?.mayUse(device: kept) == true {
-                keptDevice = nil
-            }
+            if let kept = keptDevice, session.mayUse(device: kept) { keptDevice = nil }
             self.revoke(record, revoke.note, at: time)
-            revoked += 1
         }
+        var revoked = live.count { !isSession($0) }
         guard revoke.condition == nil else { return .revoked(revoked) }
         let keys = keyspace.attachments(of: revoke.subject, in: revoke.databases.numbers)
         revoked += end(keys.filter { $0.handle != revoke.except }, revoke.note)
@@ -185,13 +218,11 @@ extension StateMachine {
     /// Ends all live sessions of a group that was restored from a backup. Returns their number.
     package mutating func revokeAllSessions(_ note: RevocationNote) -> Int {
         precondition(isStorable(note))
-        var revoked = 0
-        for slot in 0..<records.slots where isSession(RecordID(slot)) {
-            guard let record = recordIfLive(RecordID(slot)) else { continue }
-            revoke(record, note, at: time)
-            revoked += 1
+        let live = (0..<RecordID(records.slots)).compactMap {
+            isSession($0) ? recordIfLive($0) : nil
         }
-        return revoked
+        for record in live { revoke(record, note, at: time) }
+        return live.count
     }
 
     func isStorable(_ note: RevocationNote) -> Bool {

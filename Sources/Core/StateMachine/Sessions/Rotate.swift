@@ -8,10 +8,14 @@
 // Another request to rotate A gets the same successor, and can shorten that time. Afterwards A
 // counts as ended, but a logout with A and a retry of the rotation still work.
 //
+// A caller that cannot know whether B reaches the holder asks for `untilUsed`. The grace period
+// then begins only when B is validated or rotated, as for a refresh token.
+//
 // Repeated rotations form a chain of links (`Chain.swift`).
 //
 // Logins. A rotation that follows reauthentication counts as a login. A may have been stolen
-// before it, so other requests with A do not receive the secret of B.
+// before it, so other requests with A do not receive the secret of B. While A may
+// still get B, a login with A or a rotation without grace replaces B, and so ends both.
 //
 // A rotation must never:
 // - lead to a session outside the chain
@@ -33,21 +37,25 @@ package struct RotateSession: Equatable, Sendable {
     /// owner of the old secret can recover it. At most `Limits.sealedSecretBytes`.
     package var sealedSecret: ArraySlice<UInt8>
     /// How long the old id stays valid; zero invalidates it immediately. Capped at
-    /// `Limits.rotationGrace`.
+    /// `Limits.rotationGrace`, unless it is `untilUsed`.
     package var grace: Milliseconds
-    /// The assurance level that a new login reached; `nil` to keep the old one. Requires the
-    /// current id.
+    /// The assurance level that a new login reached; `nil` to keep the old one.
     package var assurance: UInt8?
-    /// The new binding of the session after a new login; `nil` to keep the old one. Requires the
-    /// current id.
+    /// The new binding of the session after a new login; `nil` to keep the old one.
     package var client: ClientInfo?
-    /// The methods of a new login; `nil` to keep the old ones. Requires the current id.
+    /// The methods of a new login; `nil` to keep the old ones.
     package var methods: ArraySlice<UInt8>?
     /// The seed of the successor, if its handle follows from a request's key; see `CreateSession`.
     package var seed: Seed?
 
     /// Whether the holder has logged in again.
-    var isLogin: Bool { assurance != nil || client != nil || methods != nil }
+    package var isLogin: Bool { assurance != nil || client != nil || methods != nil }
+
+    /// The grace period that lasts until the new id is used. From level 7 on.
+    package static let untilUsed = Milliseconds(.max)
+
+    /// Whether copies of the old id must not get the new one.
+    fileprivate var excludesCopies: Bool { isLogin || grace == .zero }
 
     package init(
         handle: SessionHandle,
@@ -160,14 +168,25 @@ extension StateMachine {
         guard let record = unexpiredRecord(rotate.handle, rotate.digest) else {
             return .sessionNotFound
         }
-        let payload = records.payload(record)
-        guard records.kind(record) == .session else { return outcomeForEndedID(rotate, record) }
+        if isSession(record) { return replaceID(of: record, by: rotate) }
+        guard level.has(.safeSessions) else { return outcomeForEndedID(rotate, record) }
+        // The first attempt may have replaced a later id of the chain.
+        if let first = tombstone(linkingTo: rotate.successor, from: record) {
+            return outcomeForEndedID(rotate, first)
+        }
+        guard rotate.excludesCopies, let live = sharedSuccessor(of: record) else {
+            return outcomeForEndedID(rotate, record)
+        }
+        return replaceID(of: live, by: rotate)
+    }
+
+    private mutating func replaceID(of record: RecordID, by rotate: RotateSession) -> Outcome {
         let successorHash = hash(rotate.successor)
         guard unexpiredRecord(rotate.successor, hash: successorHash) == nil else {
             return .handleTaken
         }
         guard !records.isFull else { return .refused(.recordLimitReached) }
-        let old = SessionView(payload: payload)
+        let old = SessionView(payload: records.payload(record))
         guard !old.hasRefreshTokens else { return .refused(.hasRefreshToken) }
         if let client = rotate.client, let refusal = refusal(of: old, boundTo: client) {
             return .refused(refusal)
@@ -190,6 +209,8 @@ extension StateMachine {
             view = view.afterStepUp(of: old, from: rotate.client?.ip, label: label?[...] ?? [])
         }
         view = retainingAgent(of: view)
+        beginGrace(before: old)
+        if rotate.excludesCopies { disownChildren(of: old) }
         end(record, .rotated(link))
         let new = insertRecord(view.payload, deadline: view.timer)
         sessions.insert(new, hash: successorHash)
@@ -232,7 +253,14 @@ extension StateMachine {
             at: time,
             login,
             rotate.client,
-            SessionTail(device: tail.device, places: tail.places, seed: seed)
+            SessionTail(
+                parent: tail.parent,
+                hasChildren: tail.hasChildren,
+                isUnused: waitsForUse(rotate),
+                device: tail.device,
+                places: tail.places,
+                seed: seed
+            )
         )
     }
 
@@ -254,17 +282,22 @@ extension StateMachine {
         return policy.binding.action == .refuse && !mismatch.isEmpty ? .bindingMismatch : nil
     }
 
+    private func waitsForUse(_ rotate: RotateSession) -> Bool {
+        rotate.grace == RotateSession.untilUsed && !rotate.isLogin && level.has(.safeSessions)
+    }
+
     private func link(from old: SessionView, by rotate: RotateSession) -> SuccessorLink {
         let graceMax = policy(of: old).grace ?? Limits.rotationGrace
         let grace = min(rotate.grace, graceMax, Limits.rotationGrace)
-        let canRevealSecret = grace > .zero && !rotate.isLogin
+        let graceEndsAt = waitsForUse(rotate) ? .latest : time.advanced(by: grace)
+        let canRevealSecret = graceEndsAt > time && !rotate.isLogin
         var login = old.login
         if rotate.methods != nil { login.methods = old.methods }
         return SuccessorLink(
             rotatedSequence: old.sequence,
             handle: rotate.successor,
             sequence: nextSequence,
-            graceEndsAt: time.advanced(by: grace),
+            graceEndsAt: graceEndsAt,
             login: login,
             predecessor: old.predecessor,
             sealedSecret: canRevealSecret ? rotate.sealedSecret : []
@@ -303,7 +336,9 @@ extension StateMachine {
             }
             let hasOtherLevel = live == next && rotate.assurance ?? view.assurance != view.assurance
             if hasOtherLevel || rotate.isLogin && !link.sealedSecret.isEmpty { return .handleTaken }
-            endGrace(of: old, by: time.advanced(by: min(rotate.grace, Limits.rotationGrace)))
+            if !waitsForUse(rotate) {
+                endGrace(of: old, by: time.advanced(by: min(rotate.grace, Limits.rotationGrace)))
+            }
         }
         return .rotated(
             Rotated(
@@ -312,6 +347,14 @@ extension StateMachine {
                 sealedSecret: link.sealedSecret
             )
         )
+    }
+
+    /// Begins the grace period of the previous id, if that has waited for a use of this one.
+    mutating func beginGrace(before session: SessionView) {
+        guard session.isUnused, let handle = session.predecessor,
+            let old = storedRecord(handle, hash: hash(handle)), !isSession(old)
+        else { return }
+        endGrace(of: old, by: time.advanced(by: policy(of: session).refreshGrace))
     }
 
     private mutating func endGrace(of record: RecordID, by end: MachineTime) {

@@ -105,6 +105,7 @@ extension StateMachine {
             guard tokens.isForBrowser else { return .answer }
         }
         guard request.purpose == .use else { return .answer }
+        if view.isUnused, request.digest == view.digest { return .logFirstUse }
         let isDue = view.touchRule.isTouchDue(lastTouch: view.lastTouch, now: now)
         return isDue ? .logTouch : .answer
     }
@@ -134,17 +135,17 @@ extension StateMachine {
             let isForgotten = deadline.advanced(by: Limits.expiredGrace) <= time
             return isForgotten ? .unknown : Validation(status: .expired, followUp: request.afterEnd)
         }
+        let isAlive = effectiveDeadline(of: view) > now
         let idEnd = view.hasRefreshTokens ? view.end(ofID: request.digest) : nil
         if let idEnd, idEnd <= time {
             // A refresh helps only if the session has not expired by the leader's clock too.
-            let isAlive = deadline > now
             return Validation(
                 status: .expired,
                 followUp: isAlive ? .answer : .logTime,
                 canRefresh: isAlive
             )
         }
-        let requiredFollowUp = deadline > now ? followUp(view, request, now) : .logTime
+        let requiredFollowUp = isAlive ? followUp(view, request, now) : .logTime
         let mustBeLogged = if case .answer = requiredFollowUp { false } else { true }
         // A function, because returning a variable would copy it.
         @inline(__always) func valid() -> Validation {
@@ -218,7 +219,9 @@ extension StateMachine {
         if policy(of: session).hasPlaces, let alert = session.placeAlert(since: end.login.at) {
             validation.placeAlert = alert
         }
-        validation.validUntil = min(validation.validUntil ?? .latest, end.graceEndsAt)
+        if end.graceEndsAt < validation.validUntil ?? .latest {
+            validation.validUntil = end.graceEndsAt
+        }
         return validation
     }
 }
@@ -295,7 +298,7 @@ package enum FollowUp: Equatable, Sendable {
     case answer
     /// Log a touch of this session, then reply.
     case logTouch
-    /// Log that the id of a refresh has arrived, then reply.
+    /// Log that a new id has arrived, then reply.
     case logFirstUse
     /// A deadline (of the session, a grace period or a key proof) has passed by the leader's clock
     /// but not by machine time: log the time and validate again.

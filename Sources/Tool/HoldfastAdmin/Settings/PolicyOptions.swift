@@ -59,7 +59,7 @@ package struct PolicyOptions: ParsableArguments {
 
     @Option(
         help:
-            "Action if a rotated id is used after that time, or an old refresh token: report, end."
+            "What ends a session: tokens (old refresh tokens), end (old ids too), report (none)."
     )
     var reuse: Policy.ReuseRule?
 

@@ -42,7 +42,7 @@ package struct PolicySetting: Setting {
             "max-evict": evict, "max-reject": reject,
             "count-own": policy.countsOwnSessions && policy.cap != nil ? .flag(true) : .null,
             "rotate": seconds(policy.rotateAfter), "refresh": seconds(policy.tokenLifetime),
-            "grace": seconds(policy.grace), "reuse": word(policy.reuse.rawValue, unless: "report"),
+            "grace": seconds(policy.grace), "reuse": word(policy.reuse.rawValue, unless: "tokens"),
             "remember": policy.remember == .zero ? .null : seconds(policy.remember),
             "ip": word(address.rawValue, unless: "off"),
             "agent": word(policy.agent.rawValue, unless: "off"),

@@ -225,7 +225,7 @@ extension Policy {
             let effective = min(tokenLifetime, idle.map { $0 / 2 } ?? tokenLifetime)
             lines.append("  needs a refresh token to get a new id every \(effective.words)")
             lines.append("  counts only a refresh as a use")
-            if reuse == .end { lines.append("  ends if an old refresh token is used") }
+            if reuse != .report { lines.append("  ends if an old refresh token is used") }
         } else if let rotateAfter {
             lines.append("  should get a new id every \(rotateAfter.words)")
         }

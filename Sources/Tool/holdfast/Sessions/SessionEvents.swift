@@ -138,6 +138,13 @@ extension SessionEvent {
             rows.append((name, .text(text)))
         }
         if let successor { rows.append(("successor", .text(successor.rawValue))) }
+        if let incident {
+            rows += [
+                ("other-ip", .text(incident.otherIP)), ("device", .text(incident.device)),
+                ("outcome", .text(incident.hasEnded ? "ended" : "reported")),
+                ("summary", .text(incident.summary)),
+            ]
+        }
         return Report(rows)
     }
 }

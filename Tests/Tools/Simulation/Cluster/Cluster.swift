@@ -129,6 +129,8 @@ final class Cluster {
             visitors.append(visitor)
             after(Time.second / 2, IdleUser(visitor).logIn)
         }
+        visitors.append(Visitor(number: 2, in: self))
+        after(Time.second / 2, Household(visitors[visitors.count - 1]).begin)
         after(Time.second * 3 / 4, injectFault)
         if hasUsers { after(0, intrude) }
         while failure == nil, let (time, event) = queue.next(), time < Self.end {

@@ -14,8 +14,8 @@
 //     82  version          8
 //     90  sequence         8      increases with each id that the group issues; never reused
 //     98  issuedAt         8      when this id was issued: at login, or at the last rotation
-//    106  rotations        2      number of old ids that are linked
-//    108  flags            1      the parts of the `SessionTail`
+//    106  rotations        1.5    number of old ids that are linked
+//    107  flags            1.5    the parts of the `SessionTail`
 //    109  owner            1      the `ApplicationID`, above one bit: whether `agent` is an
 //                                 `AgentReference` instead of the text
 //    110  loggedInAt       8      the last login
@@ -57,7 +57,7 @@ enum SessionLayout {
     static let sequence = 90
     static let issuedAt = 98
     static let rotations = 106
-    static let flags = 108
+    static let flags = 107
     static let owner = 109
     static let loggedInAt = 110
     static let strings = 118
@@ -74,11 +74,16 @@ enum SessionLayout {
         under policy: SessionPolicy,
         at now: MachineTime,
         sequence: UInt64,
-        agent: AgentReference?
+        agent: AgentReference?,
+        parent: SessionView? = nil,
+        isUsed: Bool = true
     ) -> SessionView {
         let lifetime = create.lifetime ?? policy.lifetime ?? Limits.defaultLifetime
         let end = policy.end(for: lifetime, from: now, created: now)
         let idle = policy.idle(for: create.idle)
+        // A child is no new login, unless it says so.
+        let isLogin = create.assurance > 0 || !create.methods.isEmpty
+        let loggedInAt = isLogin ? now : parent?.loggedInAt ?? now
         let head = ScratchWriter.with(capacity: create.encodedBytesMax) { writer in
             writer.write(RecordKind.session.rawValue)
             writer.write(create.assurance)
@@ -93,7 +98,7 @@ enum SessionLayout {
             writer.write(now.millisecondsSince1970)  // issuedAt
             for _ in rotations..<owner { writer.write(UInt8(0)) }
             writer.write(create.application.flags(with: agent != nil))
-            writer.write(now.millisecondsSince1970)  // loggedInAt
+            writer.write(loggedInAt.millisecondsSince1970)
             writer.writeLengthPrefixed(create.subject)
             writer.writeLengthPrefixed(create.ip)
             if let agent {
@@ -115,7 +120,7 @@ enum SessionLayout {
             return [UInt8](writer.bytes)
         }
         guard create.level > .first else { return SessionView(payload: head) }
-        var tail = SessionTail(awaitsGuest: create.awaitsGuest)
+        var tail = SessionTail(awaitsGuest: create.awaitsGuest, parent: parent?.handle)
         if create.isBindable { tail.loginID = ShortDigest(create.digest) }
         if policy.hasPlaces { tail.places = create.place.map { .label($0[...]) } }
         tail.seed = create.seed.map {
@@ -129,6 +134,7 @@ enum SessionLayout {
                 previousID: ShortDigest(create.digest),
                 idEndsAt: now.advanced(by: policy.idLifetime(idle: idle == .zero ? nil : idle)),
                 previousIDEndsAt: now,
+                isUsed: isUsed,
                 needsProof: create.needsProof
             )
         }

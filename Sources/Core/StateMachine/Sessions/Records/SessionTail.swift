@@ -5,6 +5,10 @@
 //       0  guest           nothing: the flag alone
 //       1  oldest id       handle 16
 //       2  earlier login   level 1 | time 8 | length-prefixed methods
+//      -1  parent          handle 16; the bits below 0 are in the byte before, from level 7 on
+//      -2  has children    nothing
+//      -3  unused id       nothing
+//      -4  refreshed from  length-prefixed address
 //       7  login's id      digest 16; this and the next two from level 4 on
 //       6  device          digest 8 | status 1 | level 1
 //       5  places          all up to the next part: `PlacesPart`
@@ -16,7 +20,7 @@
 // validation finds them from the record's end. A session with refresh tokens always has room for a
 // seed, so that its size never changes; the seed is zero once it is erased.
 
-import Bytes
+package import Bytes
 import Keyspace
 
 struct SessionTail: Equatable {
@@ -26,6 +30,14 @@ struct SessionTail: Equatable {
     var oldest: SessionHandle?
     /// The login of the previous refresh token, while that token is usable after a new login.
     var earlierLogin: Login?
+    /// The current handle of the session with which this one ends (`Parents.swift`).
+    var parent: SessionHandle?
+    /// Whether the session has ever been a parent.
+    var hasChildren = false
+    /// Whether the previous id stays valid until this one is used (`Rotate.swift`).
+    var isUnused = false
+    /// The address of the last refresh, unless it is that of the login.
+    var refreshedFrom: ArraySlice<UInt8>?
     /// The id of a login that has asked for a binding. It can always log out (`Bind.swift`).
     var loginID: ShortDigest?
     var device: LoginDevice?
@@ -33,15 +45,20 @@ struct SessionTail: Equatable {
     var tokens: RefreshTokens?
     var seed: KeptSeed?
 
-    fileprivate enum Part: UInt8 {
-        case guest = 1
-        case oldest = 2
-        case earlierLogin = 4
-        case tokens = 8
-        case seed = 16
-        case places = 32
-        case device = 64
-        case loginID = 128
+    /// The bits of both bytes.
+    fileprivate enum Part: UInt16 {
+        case refreshedFrom = 0x10
+        case unused = 0x20
+        case children = 0x40
+        case parent = 0x80
+        case guest = 0x100
+        case oldest = 0x200
+        case earlierLogin = 0x400
+        case tokens = 0x800
+        case seed = 0x1000
+        case places = 0x2000
+        case device = 0x4000
+        case loginID = 0x8000
     }
 
     fileprivate static let tokensBytes = 73
@@ -64,7 +81,8 @@ struct RefreshTokens: Equatable {
     var previousID: ShortDigest
     var idEndsAt: MachineTime
     var previousIDEndsAt: MachineTime
-    /// Whether the last refresh has arrived: its id was used. Set at the login too.
+    /// Whether the last refresh has arrived: its id was used. Set at the login too, unless that
+    /// names a device (`DeviceLogins.swift`).
     var isUsed = true
     /// Whether the last refresh was a new login.
     var isLogin = false
@@ -77,10 +95,16 @@ struct RefreshTokens: Equatable {
 }
 
 extension SessionView {
-    private func has(_ part: SessionTail.Part) -> Bool {
-        payload[SessionLayout.flags] & part.rawValue != 0
+    private var flags: UInt16 {
+        UInt16(truncatingIfNeeded: payload.word(at: SessionLayout.flags)) & 0xfff0
     }
 
+    private func has(_ part: SessionTail.Part) -> Bool { flags & part.rawValue != 0 }
+
+    var isChild: Bool { has(.parent) }
+    package var parent: SessionHandle? { isChild ? tail.parent : nil }
+    var hasChildren: Bool { has(.children) }
+    var isUnused: Bool { has(.unused) }
     var hasRefreshTokens: Bool { has(.tokens) }
 
     var loginDevice: LoginDevice? { has(.device) ? tail.device : nil }
@@ -109,7 +133,7 @@ extension SessionView {
     }
 
     var tail: SessionTail {
-        guard payload[SessionLayout.flags] != 0 else { return SessionTail() }
+        guard flags != 0 else { return SessionTail() }
         var reader = ByteReader(payload[tailStart...])
         return (try? readTail(&reader)) ?? SessionTail()
     }
@@ -135,7 +159,9 @@ extension SessionView {
     init(_ head: consuming ByteWriter, endingIn tail: SessionTail) {
         var writer = head
         let issuedAt = SessionView(payload: writer.bytes).issuedAt
-        var flags: UInt8 = tail.awaitsGuest ? SessionTail.Part.guest.rawValue : 0
+        var flags = tail.awaitsGuest ? SessionTail.Part.guest.rawValue : 0
+        if tail.hasChildren { flags |= SessionTail.Part.children.rawValue }
+        if tail.isUnused { flags |= SessionTail.Part.unused.rawValue }
         func write(end: MachineTime) {
             writer.write(UInt32(clamping: end.duration(since: issuedAt).count))
         }
@@ -148,6 +174,14 @@ extension SessionView {
             writer.write(login.assurance)
             writer.write(login.at.millisecondsSince1970)
             writer.writeLengthPrefixed(login.methods ?? [])
+        }
+        if let parent = tail.parent {
+            flags |= SessionTail.Part.parent.rawValue
+            writer.write(parent)
+        }
+        if let address = tail.refreshedFrom {
+            flags |= SessionTail.Part.refreshedFrom.rawValue
+            writer.writeLengthPrefixed(address)
         }
         if let id = tail.loginID {
             flags |= SessionTail.Part.loginID.rawValue
@@ -180,14 +214,18 @@ extension SessionView {
         }
         // A copy without spare capacity, which would stay allocated for the session's life.
         var payload = writer.bytes.withUnsafeBufferPointer { [UInt8]($0) }
-        payload[SessionLayout.flags] = flags
+        payload[SessionLayout.flags] = payload[SessionLayout.flags] & 0xf | UInt8(flags & 0xf0)
+        payload[SessionLayout.flags + 1] = UInt8(flags >> 8)
         self.init(payload: payload)
     }
 
     func readTail(_ reader: inout ByteReader) throws(DecodeError) -> SessionTail {
-        let flags = payload[SessionLayout.flags]
-        guard has(.seed) || !has(.tokens) else { throw .unknownTag(flags) }
-        var tail = SessionTail(awaitsGuest: has(.guest))
+        guard has(.seed) || !has(.tokens) else { throw .unknownTag(UInt8(flags >> 8)) }
+        var tail = SessionTail(
+            awaitsGuest: has(.guest),
+            hasChildren: hasChildren,
+            isUnused: isUnused
+        )
         if has(.oldest) { tail.oldest = try reader.readHandle() }
         if has(.earlierLogin) {
             tail.earlierLogin = Login(
@@ -195,6 +233,10 @@ extension SessionView {
                 at: try MachineTime(checking: try reader.readUInt64()),
                 methods: try reader.readLengthPrefixed(limit: Limits.labelBytes)
             )
+        }
+        if has(.parent) { tail.parent = try reader.readHandle() }
+        if has(.refreshedFrom) {
+            tail.refreshedFrom = try reader.readLengthPrefixed(limit: Limits.refreshAddressBytes)
         }
         if has(.loginID) { tail.loginID = try reader.readShortDigest() }
         if has(.device) { tail.device = try LoginDevice(from: &reader) }

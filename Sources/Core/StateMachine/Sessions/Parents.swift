@@ -1,0 +1,116 @@
+// A child session ends with its parent, as for a web view that an app has opened logged in. Both
+// have the same subject, and so the same group. A child cannot be a parent.
+//
+//     the parent                                  its children
+//     ends in any way                             end in the same command
+//     logs in again, or rotates without grace     end: a copy of its id may have created them
+//     rotates or refreshes otherwise              continue, and name its new handle
+//
+// The timer wheel and the sweep of policies end a parent only some entries after its time. Until
+// then `verdict(onChild:)` shows its children as ended, as the sweep's own verdict does.
+//
+// A child must never be valid when its parent is not.
+
+package import Bytes
+import Keyspace
+
+/// The presented id of a parent.
+package struct ParentID: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var digest: SecretDigest
+
+    package init(handle: SessionHandle, digest: SecretDigest) {
+        (self.handle, self.digest) = (handle, digest)
+    }
+}
+
+extension RevocationNote {
+    static let parentEnded = RevocationNote(reason: ArraySlice("its parent has ended".utf8))
+    static let parentReplaced = RevocationNote(reason: ArraySlice("its parent has a new id".utf8))
+}
+
+extension StateMachine {
+    /// Returns the session of `id` if it can be the parent of this login.
+    mutating func parent(_ id: ParentID, of create: CreateSession) -> RecordID? {
+        guard let presented = unexpiredRecord(id.handle, id.digest),
+            let record = isSession(presented) ? presented : sharedSuccessor(of: presented)
+        else { return nil }
+        let session = SessionView(payload: records.payload(record))
+        guard session.end(ofID: id.digest) ?? .latest > time, !session.isChild,
+            session.subject == create.subject, session.application == create.application
+        else { return nil }
+        return record
+    }
+
+    /// Prepares a parent for one more child. Returns the number of children that this has ended.
+    mutating func admitChild(of record: RecordID) -> Int {
+        let session = SessionView(payload: records.payload(record))
+        var tail = session.tail
+        tail.hasChildren = true
+        store(session.with(tail), in: record)
+        let live = children(of: session).compactMap { recordIfLive($0) }
+        return evict(Array(live.dropLast(Limits.children - 1)))
+    }
+
+    /// Returns the children with the oldest id first, including expired ones not yet removed.
+    private mutating func children(of parent: SessionView) -> [RecordID] {
+        guard parent.hasChildren else { return [] }
+        let hash = hash(parent.subject, in: parent.application)
+        let all = subjects.sessions(of: parent.subject, hash: hash, in: records)
+        records.steps &+= all.count * Steps.reference
+        return all.filter { SessionView(payload: records.payload($0)).parent == parent.handle }
+    }
+
+    /// Ends the children of a session that is ending, or lets them follow its rotation.
+    mutating func settleChildren(of parent: SessionView, _ ending: Ending, at endedAt: MachineTime)
+    {
+        for record in children(of: parent) {
+            let child = SessionView(payload: records.payload(record))
+            switch ending {
+            case .rotated(let link):
+                var tail = child.tail
+                tail.parent = link.handle
+                store(child.with(tail), in: record)
+            case _ where child.deadline <= endedAt: expire(session: record)
+            case .revoked(let note, _): revoke(record, note, at: endedAt)
+            case .expired, .handedOver: revoke(record, .parentEnded, at: endedAt)
+            }
+        }
+    }
+
+    /// Ends the children of a session whose earlier ids are no longer trusted.
+    mutating func disownChildren(of parent: SessionView) {
+        for record in children(of: parent).compactMap({ recordIfLive($0) }) {
+            revoke(record, .parentReplaced, at: time)
+        }
+    }
+
+    /// Returns a child's parent with any pending change of policy; empty if nothing is left of it.
+    private func parentPayload(of child: SessionView) -> [UInt8] {
+        guard let handle = child.parent, let record = storedRecord(handle, hash: hash(handle)),
+            isSession(record), !SessionView(payload: records.payload(record)).isChild
+        else { return [] }
+        return visiblePayload(record) ?? []
+    }
+
+    /// Returns when the session ends without further use, by its own timeouts or its parent's.
+    @inline(__always)
+    func effectiveDeadline(of session: SessionView) -> MachineTime {
+        guard session.isChild else { return session.deadline }
+        let parent = parentPayload(of: session)
+        return switch parent.first.flatMap(RecordKind.init) {
+        case .session: min(session.deadline, SessionView(payload: parent).deadline)
+        case .tombstone: min(session.deadline, TombstoneView(payload: parent).endedAt)
+        default: min(session.deadline, time)
+        }
+    }
+
+    /// Returns the end of a child whose parent has ended, but is still stored as a session.
+    func verdict(onChild session: SessionView) -> PolicyVerdict? {
+        let end = effectiveDeadline(of: session)
+        guard end <= time, end < session.deadline else { return nil }
+        let parent = parentPayload(of: session)
+        let isRevoked = parent.first == RecordKind.tombstone.rawValue
+        return .ended(isRevoked ? TombstoneView(payload: parent).note : .parentEnded, at: end)
+    }
+}

@@ -1,0 +1,171 @@
+// One subject with browsers, phones and child sessions. After each request, its list must be what
+// the rules for parents, devices and limits leave. After an unknown outcome it begins a new subject.
+
+import HoldfastWire
+
+final class Household {
+    private final class Session {
+        var (id, oldID) = ("", String?.none)
+        var token: String?
+        var device: Int?
+        var parent: Session?
+        var isUsed = false
+        var handle: String { String(id.prefix { $0 != "." }) }
+    }
+
+    private static let limit = 3
+
+    private let visitor: Visitor
+    private var cluster: Cluster { visitor.cluster }
+    private var subject = ""
+    private var sessions: [Session] = []
+    private var endedIDs: [String] = []
+    /// Whether a login has evicted one of the sessions without a parent.
+    private var hasEvicted = false
+
+    init(_ visitor: Visitor) { self.visitor = visitor }
+
+    func begin() {
+        (subject, sessions, endedIDs, hasEvicted) = ("house\(cluster.now)", [], [], false)
+        step()
+    }
+
+    private func step() {
+        guard !sessions.isEmpty else { return logIn() }
+        let session = cluster.random.pick(sessions)
+        switch cluster.random.weighted([24, 24, 24, 14, 3, 2, 1, 1]) {
+        case 0: logIn()
+        case 1: addChild(to: session)
+        case 2: session.token == nil ? rotate(session) : refresh(session)
+        case 3:
+            call("VALIDATE \(session.id)") { [self] reply in
+                expect(reply["status"] == "valid", "loses a session")
+                use(session)
+            }
+        case 4: call("REVOKE \(session.id)") { [self] _ in end { $0 === session } }
+        case 5:
+            call("REVOKEALL \(subject) EXCEPT \(session.id)") { [self] _ in
+                end { $0 !== session && $0 !== session.parent }
+            }
+        case 6: call("FORGET \(subject)") { [self] _ in end { _ in true } }
+        default: session.token == nil ? expire(session) : step()
+        }
+    }
+
+    private func logIn() {
+        let device = cluster.random.oneIn(3) ? nil : cluster.random.below(2)
+        let options = device.map { " REFRESH DEVICE-ID \($0)" } ?? ""
+        call("CREATE \(subject) MAX \(Self.limit) EVICT\(options)") { [self] reply in
+            end { device != nil && $0.device == device && !$0.isUsed }
+            if sessions.count(where: { $0.parent == nil }) == Self.limit {
+                hasEvicted = !sessions.contains { device != nil && $0.device == device }
+                end { device != nil && $0.device == device }
+            }
+            add(reply).device = device
+        }
+    }
+
+    private func addChild(to parent: Session) {
+        guard parent.parent == nil, sessions.count < 10 else { return step() }
+        call("CREATE \(subject) PARENT \(parent.oldID ?? parent.id)") { [self] in
+            add($0).parent = parent
+        }
+    }
+
+    private func rotate(_ session: Session) {
+        let options = cluster.random.pick(["GRACE 600", "GRACE UNTIL-USED", "GRACE 0", "AAL 2"])
+        let excludesCopies = options == "GRACE 0" || options == "AAL 2"
+        // As from a tab that has missed the last rotation.
+        let id = excludesCopies ? session.oldID ?? session.id : session.id
+        call("ROTATE \(id) \(options)") { [self] reply in
+            if excludesCopies {
+                end { $0.parent === session }
+                endedIDs += [session.id, id]
+            }
+            (session.oldID, session.id) = (excludesCopies ? nil : session.id, reply["id"] ?? "")
+        }
+    }
+
+    private func refresh(_ session: Session) {
+        let isLogin = cluster.random.oneIn(6)
+        call("REFRESH \(session.token ?? "")" + (isLogin ? " AAL 2" : "")) { [self] reply in
+            (session.id, session.token) = (reply["id"] ?? "", reply["refresh-token"])
+            use(session)
+            if isLogin { end { $0.parent === session } }
+        }
+    }
+
+    private func expire(_ session: Session) {
+        call("RENEW \(session.id) TTL 1", pause: 1_010) { [self] _ in end { $0 === session } }
+    }
+
+    // MARK: The rules
+
+    private func add(_ reply: RESPValue) -> Session {
+        let session = Session()
+        (session.id, session.token) = (reply["id"] ?? "", reply["refresh-token"])
+        sessions.append(session)
+        return session
+    }
+
+    private func use(_ session: Session) {
+        guard !session.isUsed, session.device != nil else { return }
+        session.isUsed = true
+        end { $0.device == session.device && $0 !== session }
+    }
+
+    private func end(where isEnded: (Session) -> Bool) {
+        let ended = sessions.filter { isEnded($0) || $0.parent.map(isEnded) == true }
+        endedIDs += ended.map(\.id)
+        sessions.removeAll { session in ended.contains { $0 === session } }
+    }
+
+    private func check() {
+        let lag = cluster.clockLag
+        send("LIST \(subject)") { [self] reply in
+            // A group's clock that has fallen behind delays an expiry.
+            guard case .array(let entries) = reply, cluster.clockLag == lag else { return begin() }
+            let listed = entries.compactMap { $0["handle"] }
+            if hasEvicted {
+                let lost = sessions.dropLast().first {
+                    $0.parent == nil && !listed.contains($0.handle)
+                }
+                expect(lost != nil, "exceeds its limit")
+                end { $0 === lost }
+                hasEvicted = false
+            }
+            let expected = sessions.map(\.handle).sorted()
+            expect(listed.sorted() == expected, "lists \(listed.sorted()) instead of \(expected)")
+            cluster.counts[.judgedHouseholds] += 1
+            guard let id = endedIDs.popLast() else { return step() }
+            send("VALIDATE \(id) NOTOUCH") { [self] reply in
+                expect(reply["status"] != "valid", "accepts an ended id")
+                step()
+            }
+        }
+    }
+
+    // MARK: Requests
+
+    /// Sends a write, applies its rules, and checks the result after `pause` milliseconds.
+    private func call(_ text: String, pause: Int = 0, _ rules: @escaping (RESPValue) -> Void) {
+        send(text) { [self] reply in
+            rules(reply)
+            let wait = pause == 0 ? 1 : UInt64(pause + cluster.clockLag)
+            cluster.after(cluster.milliseconds(wait...wait + 5), check)
+        }
+    }
+
+    private func send(_ text: String, _ completion: @escaping (RESPValue) -> Void) {
+        visitor.send([("SESSION \(text)", [])]) { [self] replies in
+            guard let reply = replies.first, reply.asError == nil else {
+                return cluster.after(cluster.milliseconds(1...50), begin)
+            }
+            completion(reply)
+        }
+    }
+
+    private func expect(_ isRight: Bool, _ problem: @autoclosure () -> String) {
+        if !isRight { cluster.fail("\(subject) \(problem())") }
+    }
+}
