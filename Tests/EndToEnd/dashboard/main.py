@@ -17,11 +17,13 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from resp import Connection, Refused
+from resp import Connection, Refused, fields
 
 PAGES = ["overview", "nodes", "applications", "sessions", "suspicious", "events"]
 # Markup, and the characters that have a meaning in the page's address.
 SUBJECT = "<i>a/b#100%"
+DEVICE = "<b>Pixel</b>"
+OWNER, THIEF = "192.0.2.10", "2001:db8:1234:5678:9abc:def0:1234:66"
 PHONE_WIDTH = 390
 PHONE_LENGTH_MAX = 1600
 WAIT_SECONDS = 60
@@ -172,6 +174,36 @@ def check_sessions(browser: Browser) -> None:
         browser.expect(text)
 
 
+def check_theft(browser: Browser, node: Connection) -> None:
+    """A thief refreshes twice with a copied token, and then the owner refreshes."""
+    copy = own = fields(node.ask("SESSION", "CREATE", "ana", "REFRESH", "IP", OWNER, "DEVICE", DEVICE))
+    for _ in range(2):
+        copy = fields(node.ask("SESSION", "REFRESH", copy["refresh-token"], "IP", THIEF))
+    node.ask("SESSION", "REFRESH", own["refresh-token"], "IP", OWNER)
+    events = map(fields, fields(node.ask("SESSION", "HISTORY", "ana"))["events"])
+    (summary,) = [event["summary"] for event in events if "summary" in event]
+    for fragment in ("/suspicious", "/sessions/default/ana"):
+        browser.value(f"location.hash = '{fragment}'")
+        browser.expect(summary, DEVICE, f"{OWNER} and {THIEF}")
+        browser.wait("a sentence that fits a phone", lambda: browser.value(f"document.body.scrollWidth <= {PHONE_WIDTH}"))
+    browser.expect("old token reused")
+    browser.wait("one row for the theft and the end", lambda: "revoked" not in browser.text())
+
+
+def check_unknown_subjects(browser: Browser) -> None:
+    for typed, advice in [("ana ", "It begins or ends with a space."), ("anna", "Check the spelling.")]:
+        browser.value(f"document.getElementById('subject').value = '{typed}'")
+        browser.click("#find button")
+        unknown = f"Found no session and no event of “{typed}” in default. {advice}"
+        browser.expect(unknown)
+        browser.click("#end-all")
+        browser.expect(f"Nobody was logged out. {unknown}")
+    browser.value("location.hash = '/sessions/default/ana'")
+    browser.expect("0 sessions of ana")
+    browser.click("#end-all")
+    browser.expect("No session was left to end. No device is trusted anymore.")
+
+
 def check_support(browser: Browser, origin: str, port: int, cluster: Connection) -> None:
     """A stranger's login lies behind more than a page of rotations."""
     node = Connection(port)
@@ -212,6 +244,8 @@ def main() -> None:
         check_pages(browser)
         check_errors(browser, cluster)
         check_sessions(browser)
+        check_theft(browser, Connection(standalone_port))
+        check_unknown_subjects(browser)
         check_support(browser, origin, standalone_port, cluster)
 
 

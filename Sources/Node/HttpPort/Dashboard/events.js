@@ -4,6 +4,14 @@
 /** Shows the subject of an event, and below it the application, if the event names one. */
 const subjectCell = (subject, app) => (app ? withDetail(subject, `in ${app}`) : subject);
 
+/** Shows the address of an event. A theft has two, and either may be the thief's. */
+function parties(event) {
+  if (!event.outcome) return event.ip;
+  const cell = element("div", event.ip || "unknown");
+  cell.append(element("div", `and ${event["other-ip"] || "unknown"}`));
+  return cell;
+}
+
 // --- Suspicious sessions ---
 
 /** Returns the name of a suspicious event, and its explanation. */
@@ -34,11 +42,11 @@ function suspiciousActions({ app = defaultApplication, subject, session }) {
 const suspiciousHeads = ["Sign", "Subject", "Reported", "Address", "Session", ""];
 const suspiciousTable = new PagedTable("suspicious", suspiciousHeads, (event) => {
   const [name, detail] = sign(event);
-  const title = withDetail(repeated(name, event.count), detail);
+  const title = withDetail(repeated(name, event.count), event.summary ?? detail);
   // A guess has no session, and the subject of its event is a node.
   if (event.kind === "ids-guessed") return [title, "", moment(event.at), event.ip, "", ""];
   return [
-    title, subjectCell(event.subject || "–", event.app), moment(event.at), event.ip,
+    title, subjectCell(event.subject || "–", event.app), moment(event.at), parties(event),
     shortHandle(event.session) || "ended", suspiciousActions(event),
   ];
 });

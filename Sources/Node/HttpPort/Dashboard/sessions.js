@@ -9,6 +9,8 @@ let searches = 0;
 let isSearching = false;
 /** The count and the owner in the message above the list; `null` if it has none. */
 let listedSummary = null;
+/** Whether the latest search has found a session or an event. If not, the subject may be mistyped. */
+let isOwnerKnown = false;
 /** How many pages of the history are shown. */
 let historyPages = 1;
 
@@ -46,7 +48,8 @@ const historyHeads = ["Time", "Event", "Session", "Details", "By", "Address"];
 const historyTable = new PagedTable("history", historyHeads, (event) => [
   withDetail(moment(event.at), event.firstAt && `since ${moment(event.firstAt)}`),
   element("span", repeated(nameOf(event), event.count), { class: isSign(event) ? "bad" : "" }),
-  shortHandle(event.handle), event.reason, event.by, event.ip,
+  shortHandle(event.handle), event.summary ? element("div", event.summary, { class: "incident" }) : event.reason,
+  event.by, parties(event),
 ]);
 
 const isSign = ({ kind, reason }) =>
@@ -56,10 +59,13 @@ const isSign = ({ kind, reason }) =>
 const nameOf = (event) =>
   event.kind !== "used-after-end" ? event.kind : isSign(event) ? "old token reused" : "tried after its end";
 
-/** Folds each run of new ids and renewals into one row for each kind and address. */
+/** Folds each run of new ids and renewals into one row for each kind and address. Leaves out the end
+ * of a session if the summary of a theft reports it. */
 function folded(events) {
   const [rows, run] = [[], new Map()];
+  const endedByThefts = new Set(events.filter(({ outcome }) => outcome === "ended").map(({ handle }) => handle));
   for (const event of events) {
+    if (event.kind === "revoked" && endedByThefts.has(event.handle)) continue;
     const isRoutine = event.kind === "rotated" || (event.kind === "renewed" && event.reason !== "login");
     const key = `${event.kind} ${event.reason} ${event.ip}`;
     if (!isRoutine) run.clear();
@@ -90,6 +96,12 @@ function historyNote({ events, cursor, since }) {
     ? `Complete since ${moment(since)}. Of the time before, at most the rare events are left, such as signs of theft.`
     : "Complete: the cluster has dropped no event.";
   return events.length === 0 ? `No events. ${reach}` : reach;
+}
+
+/** Quotes the subject, because spaces around it are invisible otherwise. */
+function unknownOwnerText({ app, subject }) {
+  const advice = subject === subject.trim() ? "Check the spelling." : "It begins or ends with a space.";
+  return `Found no session and no event of ${ownerText({ app, subject: `“${subject}”` })}. ${advice}`;
 }
 
 function showOutcome(text, isFailure = false, id = "found") {
@@ -161,11 +173,13 @@ async function loadSubject(done = "", addsOlder = false) {
   }
   const found = list.value.sort((a, b) => b["logged-in-at"] - a["logged-in-at"]);
   sessionTable.show(found);
+  isOwnerKnown = found.length > 0 || past.value?.events.length > 0;
+  const isUnknown = !isOwnerKnown && !past.reason;
   // The outcome of a button stays until the list changes.
-  const summary = `${counted(found.length, "session")} of ${ownerText(owner)}`;
-  if (done || summary !== listedSummary) showOutcome(done + summary);
+  const summary = isUnknown ? unknownOwnerText(owner) : `${counted(found.length, "session")} of ${ownerText(owner)}`;
+  if (done || summary !== listedSummary) showOutcome(done + summary, isUnknown);
   listedSummary = summary;
-  // Also without a session: it ends the trust in the devices.
+  // Also without a session or an event: it ends the trust in the devices, which outlasts both.
   byId("end-all").hidden = false;
   const rows = folded(past.value?.events ?? []);
   if (addsOlder) historyTable.show(rows);
@@ -179,10 +193,13 @@ async function loadSubject(done = "", addsOlder = false) {
 /** Ends a session, or without a `handle` all of `owner`. The element `id` gets the outcome. */
 async function endSessions(pressed, id, owner, handle) {
   pressed.disabled = true;
+  // Read now: another search may finish before the reply.
+  const wasKnown = isOwnerKnown;
   try {
     const count = await (handle ? askSessions("end", owner, handle) : askSessions("end-all", owner, owner.subject));
     const ended = count === 0 ? "No session was left to end. " : `Ended ${counted(count, "session")}. `;
-    const done = handle ? ended : `${ended}No device is trusted anymore. `;
+    const done = handle ? ended
+      : count > 0 || wasKnown ? `${ended}No device is trusted anymore. ` : "Nobody was logged out. ";
     if (id !== "found") showOutcome(done, false, id);
     const isListed = owner.app === listedOwner?.app && owner.subject === listedOwner.subject;
     await Promise.all([viewer.isOperator && refreshEvents(), isListed && loadSubject(done)]);
