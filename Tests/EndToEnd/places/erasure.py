@@ -12,9 +12,10 @@ from website import Site, expect_equal
 SUBJECT = "erika-mustermann"
 HOME, AWAY, LATE = "203.0.113.77", "2001:db8:77::77", "198.51.100.77"
 AGENT, DEVICE, LABEL, REASON, ACTOR = "Quokka/7.7", "Erika's tablet", "Atlantis", "left in a taxi", "her-sister"
+THIEF = "198.18.77.77"
 # It repeats itself, so only a search that decompresses finds it.
 FIELD = "diary " * 1000
-DATA = {HOME, AWAY, LATE, AGENT, DEVICE, LABEL, REASON, ACTOR, FIELD}
+DATA = {HOME, AWAY, LATE, THIEF, AGENT, DEVICE, LABEL, REASON, ACTOR, FIELD}
 # Stored only as a hash.
 DEVICE_ID = "installation-7777"
 KEY_VALUE = "a Redis value about Erika"
@@ -34,6 +35,10 @@ def live(site: Site) -> list[str]:
     ids.append(site.api("sessions/rotate", id=ids[1])["id"])
     site.api("sessions/revoke", token=ids[2], reason=REASON, by=ACTOR)
     site.ask("SESSION", "VALIDATE", ids[2], "IP", LATE)
+    copy = own = site.api("sessions", subject=SUBJECT, refresh=True, ip=HOME, device=DEVICE)
+    for _ in range(2):
+        copy = site.api("sessions/refresh", refresh_token=copy["refresh_token"], ip=THIEF)
+    site.ask("SESSION", "REFRESH", own["refresh_token"], "IP", HOME)
     site.ask("SET", "profile", KEY_VALUE)
     return ids
 

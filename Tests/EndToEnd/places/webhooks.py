@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
+from typing import Any
 
 from deployment import NODES
 from harness import ROOT, expect, say, wait_until
@@ -13,6 +14,7 @@ from website import Handler, Site, expect_equal, serving
 
 SECRET, WRONG_SECRET = ("whsec_" + base64.b64encode(os.urandom(32)).decode() for _ in range(2))
 DEVICE = 'Zoë\'s "phone"'
+OWNER, THIEF = "192.0.2.10", "203.0.113.66"
 
 
 class Receiver(Handler):
@@ -21,12 +23,15 @@ class Receiver(Handler):
     is_limited = False
     # The subject, the webhook's id and the reply's status of each request with a valid signature.
     seen: list[tuple[str, str, int]] = []
+    thefts: list[dict[str, Any]] = []
 
     def do_POST(self) -> None:
         try:
             message = Webhook(SECRET).verify(self.rfile.read(int(self.headers["Content-Length"])), dict(self.headers))
         except WebhookVerificationError:
             return self.reply(401, "wrong signature")
+        if message["type"] == "session.reused":
+            self.thefts.append(message["data"])
         if (message["type"], message["data"].get("reason")) != ("session.new_device", DEVICE):
             return self.reply(204)
         status = 429 if self.is_limited and len(self.seen) % 3 == 0 else self.status
@@ -55,6 +60,24 @@ def wait_for_report(site: Site, text: str) -> None:
 
 def wait_for_webhook(subject: str) -> None:
     wait_until(lambda: (subject, Receiver.status) in [each[::2] for each in Receiver.seen], f"no webhook for {subject}")
+
+
+def try_thefts(site: Site) -> None:
+    site.tool("policy set lenient --reuse report")
+    with serving(Receiver), relay(site):
+        for policy, outcome in (("mobile", "ended"), ("lenient", "reported")):
+            copy = own = site.api("sessions", subject=outcome, policy=policy, refresh=True, ip=OWNER, device=DEVICE)
+            for _ in range(2):
+                copy = site.api("sessions/refresh", refresh_token=copy["refresh_token"], ip=THIEF)
+            site.ask("SESSION", "REFRESH", own["refresh_token"], "IP", OWNER)
+            # A use after the end is no second theft.
+            site.ask("SESSION", "VALIDATE", copy["id"], "IP", THIEF)
+            wait_until(lambda: outcome in [each["subject"] for each in Receiver.thefts], "no webhook for a theft")  # noqa: B023
+    expect_equal([[each[name] for name in ("ip", "other_ip", "device", "outcome")] for each in Receiver.thefts],
+                 [[OWNER, THIEF, DEVICE, "ended"], [OWNER, THIEF, DEVICE, "reported"]], "the webhooks of two thefts")
+    for summary in (each["summary"] for each in Receiver.thefts):
+        expect(all(part in summary for part in (OWNER, THIEF, "phone")), f"an incomplete summary: {summary}")
+    say("ok: a theft is one webhook, with both parties, the device and the outcome")
 
 
 def try_webhooks(site: Site) -> None:
@@ -95,3 +118,4 @@ def try_webhooks(site: Site) -> None:
         for subject in waiting:
             wait_for_webhook(subject)
     say("ok: a backlog passes a rate limit")
+    try_thefts(site)
