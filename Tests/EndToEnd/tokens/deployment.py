@@ -15,6 +15,7 @@ from harness import NODES, ROOT, Nodes, configuration, expect, running, wait_unt
 URL = "https://localhost:8000"
 APP_ORIGIN = "https://spa.example.test:8000"
 COOKIE = "__Host-session"
+ATTRIBUTES = "Path=/; Secure; HttpOnly; SameSite=Lax"
 CACHE_SECONDS = 6
 CONFIGURATION = configuration(f"""groups: 3
 transport: {{peers: tls, clients: both}}
@@ -23,6 +24,7 @@ gateway:
   public-url: {URL}
   oauth: standard
   bound-cookies: on
+  rotate: on
   introspection-cache: {CACHE_SECONDS}s""")
 
 
@@ -124,13 +126,29 @@ class Application(http.server.BaseHTTPRequestHandler):
 
     site: Deployment
 
+    def change_account(self) -> None:
+        """Steps up at /account/code, and logs out at /account/logout."""
+        own = self.headers["Cookie"].partition(f"{COOKIE}=")[2]
+        if self.path == "/account/code":
+            self.send_header("Set-Cookie", f"{COOKIE}={self.site.api('sessions/rotate', id=own, aal=2)['id']}; {ATTRIBUTES}")
+        else:
+            self.site.api("sessions/revoke", token=own)
+            self.send_header("Set-Cookie", f"{COOKIE}=; Max-Age=0; {ATTRIBUTES}")
+
     def do_GET(self) -> None:
+        if self.path == "/socket":
+            self.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+            return
         self.send_response(200)
+        if self.path.startswith(("/theme", "/account/")):
+            self.send_header("Set-Cookie", "theme=dark")
+        if self.path.startswith("/account/"):
+            self.change_account()
         if self.path.startswith("/login?next="):
             self.send_header("Refresh", "0; url=" + self.path.partition("=")[2])
         if self.path.startswith("/login/"):
             session = self.site.api("sessions", subject=self.path.removeprefix("/login/"), policy="browser", challenge=True)
-            self.send_header("Set-Cookie", f"{COOKIE}={session['id']}; Path=/; Secure; HttpOnly; SameSite=Lax")
+            self.send_header("Set-Cookie", f"{COOKIE}={session['id']}; {ATTRIBUTES}")
             self.send_header("Secure-Session-Registration", f'(ES256);path="/auth/bind";challenge="{session["challenge"]}"')
         self.send_header("Content-Type", "text/plain")
         self.end_headers()

@@ -10,16 +10,19 @@ import tempfile
 import threading
 
 from apps import try_libraries, try_routes
+from bearers import try_bearers
 from browsers import try_browser, try_expiry
 from caches import try_introspection
 from deployment import Application, Deployment
 from flood import try_flood
 from harness import say
 from origins import try_origins, try_polling
+from rotation import try_rotation
 from uploads import try_uploads
 
 PARTS = {"routes": try_routes, "libraries": try_libraries, "flood": try_flood, "introspection": try_introspection,
-         "uploads": try_uploads, "origins": try_origins, "polling": try_polling, "browser": try_browser, "expiry": try_expiry}
+         "uploads": try_uploads, "rotation": try_rotation, "bearers": try_bearers,
+         "origins": try_origins, "polling": try_polling, "browser": try_browser, "expiry": try_expiry}
 
 
 def main() -> None:
@@ -36,7 +39,7 @@ def main() -> None:
         site.set_up()
         for part in options.parts:
             # These parts have their own examples.
-            with contextlib.nullcontext(0) if part in ("introspection", "uploads") else site.proxy():
+            with contextlib.nullcontext(0) if part in ("introspection", "uploads", "rotation", "bearers") else site.proxy():
                 PARTS[part](site)
     except BaseException:
         say(f"the logs are in {site.work}")

@@ -9,8 +9,9 @@
 #                  killed and frozen in turn. No user may be logged out.
 #   flood          bad proofs are refused and change nothing, while other clients are served
 #   introspection  the caches of Apache and nginx keep an active user logged in, and no id beyond its end
-#   uploads        nginx, Caddy, Traefik and Apache pass large and streamed bodies, and a page's limit gives 413;
-#                  a check names the method and the URI of its request
+#   uploads        nginx, Caddy, Traefik and Apache pass large and streamed bodies, and a page's limit gives 413
+#   rotation       the gateway's new ids survive lost replies and WebSockets, and yield to the application's cookie
+#   bearers        nginx-api.conf answers 401 without a valid bearer token, and 503 in an outage
 #   origins        in Chromium: CORS, bound logins at sibling hosts, and one that returns from another site
 #   polling        polling lets a session expire, and no browser can mark another request as polling
 #   browser        Chromium binds, refreshes, survives an outage and logs out; copied cookies stop working

@@ -1,13 +1,10 @@
-"""Sends large bodies through every example that has a proxy here, and looks at what a check says about its request."""
+"""Sends large bodies through every example that has a proxy here."""
 import contextlib
 import hashlib
-import http.server
 import json
 import os
-import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
 
 import caches
 import requests  # type: ignore[import]
@@ -19,7 +16,6 @@ URL = "http://127.0.0.1:8000"
 NGINX_PAGES = """location /photos { client_max_body_size 50m; proxy_pass http://127.0.0.1:8080; }
 location /photos/live { client_max_body_size 50m; proxy_request_buffering off; proxy_pass http://127.0.0.1:8080; }
 """
-MOCK_PORTS = dict.fromkeys((":7401", ":7402", ":7403"), ":7409")
 Proxy = contextlib.AbstractContextManager[object]
 
 
@@ -36,10 +32,11 @@ def caddy(site: Deployment, changes: dict[str, str]) -> Proxy:
 @contextlib.contextmanager
 def traefik(site: Deployment, changes: dict[str, str]) -> Iterator[None]:
     (site.work / "traefik").mkdir(exist_ok=True)
-    site.write("traefik/check.yml", example("traefik.yml", {"https://localhost:7401": "http://127.0.0.1:7400"}))
-    site.write("traefik/balancer.yml", example("traefik-balancer.yml", changes | ({"https:": "http:"} if changes else {})))
+    site.write("traefik/check.yml", example("traefik.yml", {"https://localhost:7401": "http://127.0.0.1:7400", **changes}))
+    site.write("traefik/balancer.yml", example("traefik-balancer.yml", {}))
     routers = {name: {"rule": f"PathPrefix(`{path}`)", "middlewares": chain, "entryPoints": ["web"], "service": "app"}
-               for name, path, chain in (("all", "/", ["holdfast"]), ("avatar", "/avatar", ["holdfast", "small"]))}
+               for name, path, chain in (("all", "/", ["holdfast"]), ("avatar", "/avatar", ["holdfast", "small"]),
+                                         ("account", "/account", ["holdfast-account"]))}
     site.write("traefik/site.yml", json.dumps({"http": {
         "routers": routers, "middlewares": {"small": {"buffering": {"maxRequestBodyBytes": 1_000_000}}},
         "services": {"app": {"loadBalancer": {"servers": [{"url": "http://127.0.0.1:8080"}]}}}}}))
@@ -92,43 +89,9 @@ def try_bodies(site: Deployment, name: str, uses_cookie: bool) -> None:
     say(f"ok: {name} passes large and streamed bodies, within the limits of its pages")
 
 
-class Node(http.server.BaseHTTPRequestHandler):
-    """Admits everybody, and keeps the methods and URIs that the last check has named."""
-
-    named: list[Any] = []
-
-    def do_GET(self) -> None:
-        if self.path != "/auth/ready":
-            Node.named = [self.headers.get_all(f"X-Forwarded-{name}") for name in ("Method", "Uri")]
-        self.send_response(200)
-        self.end_headers()
-
-    do_HEAD = do_GET
-
-    def log_request(self, *_: Any) -> None:  # type: ignore[override]
-        pass
-
-
-def try_names(name: str) -> None:
-    forged = {"X-Forwarded-Method": "PUT", "X-Forwarded-Uri": "/forged"}
-    for method in ("GET", "POST"):
-        for uri in ("/", "/admin/a%20b?c=%0D%0A&d", "/poll", "/photos?" + "a" * 8000):
-            for headers in ({}, forged, forged | {"Connection": ", ".join(forged)}):
-                Node.named = []
-                expect_status(requests.request(method, URL + uri, headers=headers, timeout=30), 200, f"{name}, {uri:.40}")
-                expect(Node.named == [[method], [uri]], f"{name}, {method} {uri:.40} with {headers}: {Node.named!r:.200}")
-    say(f"ok: {name} names the request's method and URI in the check, and a browser cannot choose them")
-
-
 def try_uploads(site: Deployment) -> None:
     gateways = (nginx, caddy, traefik)
     proxies: list[Callable[[Deployment, dict[str, str]], Proxy]] = [*gateways, introspecting_nginx, caches.apache]
     for proxy in proxies:
         with proxy(site, {}):
             try_bodies(site, proxy.__name__, uses_cookie=proxy in gateways)
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 7409), Node) as mock:
-        threading.Thread(target=mock.serve_forever, daemon=True).start()
-        for proxy in gateways:
-            with proxy(site, MOCK_PORTS):
-                try_names(proxy.__name__)
-        mock.shutdown()

@@ -1,11 +1,13 @@
 # Dynamic configuration of Traefik, for its file provider. Give each router one of the middlewares
-# 'holdfast', 'holdfast-aal2' (pages that need a second factor), 'holdfast-poll' and 'no-session' (pages without a login).
+# 'holdfast', 'holdfast-account', 'holdfast-aal2' (pages that need a second factor), 'holdfast-poll' and
+# 'no-session' (pages without a login).
 # Without a session the browser gets 401. Traefik takes /login/..%2fadmin for a page under /login: if your
 # application does not, set 'http.encodedCharacters.allowEncodedSlash: false' on the entry point.
 
 http:
   middlewares:
-    holdfast:
+    holdfast-account:
+      # For pages that set the session's cookie, as a step-up and a logout do. It passes no new id on.
       forwardAuth: &check
         # Traefik asks one address: a node on this machine, or a balancer such as traefik-balancer.yml.
         # A balancer that passes TLS through needs its name in the nodes' 'transport.names'.
@@ -15,7 +17,11 @@ http:
         # Drops what the browser sent under these names, and copies the node's headers. To PHP and
         # WSGI, X_Session_Subject and X.Session.Subject are X-Session-Subject.
         authResponseHeadersRegex: (?i)^X[^a-z0-9]Session[^a-z0-9](Subject|Handle|Level|Places)$
-        # With 'rotate: on' in the nodes' configuration, also this line, and 'private' on the routers:
+    holdfast:
+      forwardAuth:
+        <<: *check
+        # With 'rotate: on' in the nodes' configuration, also this line, and 'private' on the routers.
+        # Traefik then replaces the application's own cookie with a new id: see 'holdfast-account'.
         # addAuthCookiesToResponse: [__Host-session]
     holdfast-aal2:
       forwardAuth:
