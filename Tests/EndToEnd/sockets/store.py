@@ -96,7 +96,7 @@ def sample(store: Store) -> tuple[list[str], list[Any]]:
 
 def try_ports(store: Store) -> None:
     handles, entries = sample(store)
-    store.ask([["REVOKE", handles[0]]])
+    store.ask([["REVOKE", handles[0], "HANDLE"]])
     entries[0] = None
     commands = [["ALIVE", *handles], ["ALIVE", "TOUCH", *handles], ["ALIVE", *handles], ["ALIVE", "x"]]
     for node in NODES:
