@@ -3,4 +3,4 @@ version: 1
 builder:
   configs:
     - platform: linux
-      documentation_targets: [HoldfastClient, HoldfastHummingbird, HoldfastTesting]
+      documentation_targets: [HoldfastClient, HoldfastHummingbird, HoldfastTesting, HoldfastTokens]

@@ -78,6 +78,7 @@ let product = """
     HoldfastHummingbird: HoldfastClient HoldfastWire Hummingbird Logging NIOConcurrencyHelpers
     HoldfastTesting: Bytes Commands HoldfastClient HoldfastWire Keyspace Secrets StateMachine \
         NIOConcurrencyHelpers NIOCore
+    HoldfastTokens:
 
     Sources/Tool
     HoldfastAdmin: Bytes ClusterConfig ClusterStatus Commands HoldfastClient HoldfastLookup \
@@ -93,7 +94,6 @@ let product = """
     docs/examples
     devices-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
     phones-example: HoldfastClient HoldfastHummingbird Configuration Hummingbird Logging
-    PhoneTokens:
     """
 
 /// What tests and scripts use.
@@ -135,7 +135,7 @@ let tests = """
     HoldfastClientTests: HoldfastClient HoldfastTesting TestConditions InMemoryTracing \
         MetricsTestKit
     HoldfastHummingbirdTests: HoldfastHummingbird HoldfastTesting TestKit NIOEmbedded
-    TokenKeeperTests: PhoneTokens
+    HoldfastTokensTests: HoldfastTokens
     HoldfastAdminTests: HoldfastAdmin TestKit
     CheckersTests: Checkers
     SimulationTests: Simulation TestConditions
@@ -150,6 +150,8 @@ let package = Package(
     products: [
         .library(name: "HoldfastClient", targets: ["HoldfastClient"]),
         .library(name: "HoldfastHummingbird", targets: ["HoldfastHummingbird"]),
+        // For apps on phones.
+        .library(name: "HoldfastTokens", targets: ["HoldfastTokens"]),
         // For the tests of applications.
         .library(name: "HoldfastTesting", targets: ["HoldfastTesting"]),
         // Preloaded into nodes under test. Only a product can be a shared library.
@@ -177,9 +179,7 @@ let package = Package(
 )
 target("devices-example")?.path = "docs/examples/Devices"
 target("phones-example")?.path = "docs/examples/Phones"
-target("phones-example")?.exclude = ["backend.py", "TokenKeeper.swift"]
-target("PhoneTokens")?.path = "docs/examples/Phones"
-target("PhoneTokens")?.exclude = ["backend.py", "main.swift"]
+target("phones-example")?.exclude = ["backend.py"]
 target("HttpPort")?.resources =
     words(
         """
@@ -203,7 +203,7 @@ if Context.environment["HOLDFAST_PROGRAMS"] == "1" { keepOnly("holdfast holdfast
 // With HOLDFAST_NO_HUMMINGBIRD=1 an application does not fetch Hummingbird and its dependencies. A
 // trait cannot do this: it would take `HoldfastHummingbird` from applications with `traits: []`.
 if Context.environment["HOLDFAST_NO_HUMMINGBIRD"] == "1" {
-    keepOnly("HoldfastClient HoldfastTesting")
+    keepOnly("HoldfastClient HoldfastTesting HoldfastTokens")
 }
 
 // With HOLDFAST_PURE=1 there are only the simulator, the checker, and the tests of the modules that

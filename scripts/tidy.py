@@ -27,6 +27,7 @@ PLATFORM = {"Darwin", "FoundationEssentials", "Glibc", "Musl", "Synchronization"
 MORE_IMPORTS = {
     "HoldfastClient": {"Foundation"},
     "HoldfastHummingbird": {"Foundation", "HTTPTypes"},
+    "HoldfastTokens": {"Foundation", "FoundationNetworking"},
     "TextFiles": {"Foundation"},
     "LogStore": {"Dispatch"},
     "HoldfastLookup": {"Dispatch"},

@@ -115,7 +115,7 @@ struct PhoneBackendTests {
         }
     }
 
-    /// Logins as TokenKeeper.swift sends and reads them.
+    /// Logins as HoldfastTokens sends and reads them.
     private func keeperLogins(at port: Int) throws {
         let proof = """
             eyJ0eXAiOiJkcG9wK2p3dCIsImFsZyI6IkVTMjU2IiwiandrIjp7Imt0eSI6IkVDIiwiY3J2IjoiUC0yNTYiLC\

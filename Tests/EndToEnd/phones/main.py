@@ -24,6 +24,14 @@ LOGIN = '{"user": "alice", "password": "demo"}'
 STEP_UP = '{"user": "alice", "password": "demo", "code": "123456"}'
 
 
+def build_app(work: pathlib.Path) -> None:
+    """Builds without the package, so the library can use no other module of it, and no system library."""
+    library = ["-module-name", "HoldfastTokens", "-emit-module", "-emit-library", "-static"]
+    for arguments in ([*library, *ROOT.glob("Sources/Clients/HoldfastTokens/*.swift")],
+                      ["-I.", "-L.", "-lHoldfastTokens", "-o", "app", ROOT / "Tests/EndToEnd/phones/main.swift"]):
+        subprocess.run(["swiftc", "-swift-version", "6", "-wmo", *map(str, arguments)], cwd=work, check=True)
+
+
 def start_servers(work: pathlib.Path, stack: contextlib.ExitStack) -> tuple[Nodes, Network]:
     public, backend, *free = free_ports(2 + 4 * len(NODES))
     network = stack.enter_context(Network(public, backend, [free.pop() for _ in NODES]))
@@ -178,11 +186,8 @@ def main() -> None:
     options = parser.parse_args()
     with contextlib.ExitStack() as stack:
         work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=".build-phones-", dir=ROOT)))
-        # Without the package, as in an app that has copied the file.
-        sources = [EXAMPLES / "TokenKeeper.swift", ROOT / "Tests/EndToEnd/phones/main.swift"]
-        with subprocess.Popen(["swiftc", "-swift-version", "6", "-wmo", *sources, "-o", work / "app"]) as compiler:
-            nodes, network = start_servers(work, stack)
-        assert compiler.returncode == 0, "the phone's program does not compile"
+        build_app(work)
+        nodes, network = start_servers(work, stack)
 
         def start(device: Device) -> App:
             app = App(work / "app", f"http://127.0.0.1:{network.server_port}", device)

@@ -5,6 +5,7 @@
 
 import Foundation
 import FoundationNetworking
+import HoldfastTokens
 
 func ask(_ words: String...) -> String {
     FileHandle.standardOutput.write(Data((words.joined(separator: " ") + "\n").utf8))

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # scripts/prove phones [--short] [--refreshes N]
 #
-# Runs TokenKeeper.swift and backend.py of docs/guides/phones.md against three nodes, for a phone
+# Runs HoldfastTokens and backend.py of docs/guides/phones.md against three nodes, for a phone
 # with DPoP and one without. Each has two processes that share a storage. They are stopped and
 # resumed at random, also for longer than the grace period; every tenth reply is lost, and each node
 # is killed once. Each phone must stay logged in until it has stored N pairs (default: 10,000). Then

@@ -35,7 +35,7 @@ struct Tokens: ResponseEncodable {
     }
 }
 
-/// The members of `Tokens`, and those that OAuth libraries and TokenKeeper.swift read.
+/// The members of `Tokens`, and those that OAuth libraries and HoldfastTokens read.
 struct Login: ResponseEncodable {
     var session: Session
 

@@ -2,8 +2,7 @@
 // scripts/prove phones runs the keeper against real ones.
 
 import Foundation
-
-@testable import PhoneTokens
+import HoldfastTokens
 
 #if canImport(FoundationNetworking)
 import FoundationNetworking

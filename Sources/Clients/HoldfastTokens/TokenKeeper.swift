@@ -1,19 +1,19 @@
 // Keeps an app logged in: stores its tokens, adds the id to requests, and refreshes at Holdfast's
-// gateway. Copy this file into your app. docs/guides/phones.md explains it, and numbers its rules.
+// gateway. docs/guides/phones.md explains it, and numbers its rules.
 //
 // An app and its extensions may share one storage, and may be suspended or killed at any point.
 //
 // It must never: hold a lock across processes; use a pair that it has not stored; store an older
 // pair over a newer one; log the user out because the network, the server or the storage fails.
 
-import Foundation
+public import Foundation
 
 #if canImport(FoundationNetworking)
-import FoundationNetworking
+public import FoundationNetworking
 #endif
 
 /// One secret value that all processes of the app share, such as an item of the Keychain.
-protocol TokenStorage: Sendable {
+public protocol TokenStorage: Sendable {
     /// Returns the value, never from a cache; `nil` if there is none. Throws if it is locked.
     func read() async throws -> Data?
     /// Stores `new` durably if the value is still `old`, in one atomic step for all processes.
@@ -21,7 +21,8 @@ protocol TokenStorage: Sendable {
     func replace(_ old: Data?, with new: Data) async throws -> Bool
 }
 
-protocol TokenTransport: Sendable {
+/// Sends HTTP requests.
+public protocol TokenTransport: Sendable {
     /// Returns the reply, whatever its status. Must time out instead of waiting for a network.
     /// Must use no cache, which may hold another user's reply, and follow no redirect, which may
     /// send a token to another host.
@@ -29,7 +30,7 @@ protocol TokenTransport: Sendable {
 }
 
 /// The device's P-256 key for DPoP (RFC 9449). All processes must have the same key.
-protocol TokenSigner: Sendable {
+public protocol TokenSigner: Sendable {
     /// 65 bytes, as CryptoKit's `x963Representation`.
     var publicKey: Data { get }
     /// Signs with ECDSA and SHA-256. Returns 64 bytes, as CryptoKit's `rawRepresentation`.
@@ -37,14 +38,15 @@ protocol TokenSigner: Sendable {
 }
 
 extension URLSession: TokenTransport {
-    /// On Linux, only the session's own delegate can refuse a redirect.
-    static let forTokens = URLSession(
+    /// The default transport. On Linux, only the session's own delegate can refuse a redirect.
+    public static let forTokens = URLSession(
         configuration: .ephemeral,
         delegate: NoRedirects(),
         delegateQueue: nil
     )
 
-    func reply(to request: URLRequest) async throws -> (body: Data, head: HTTPURLResponse) {
+    /// Sends the request without a cache and without following a redirect.
+    public func reply(to request: URLRequest) async throws -> (body: Data, head: HTTPURLResponse) {
         var request = request
         // An ephemeral session has a cache too.
         request.cachePolicy = .reloadIgnoringLocalCacheData
@@ -64,9 +66,10 @@ private final class NoRedirects: NSObject, URLSessionTaskDelegate {
     ) { completionHandler(nil) }
 }
 
-actor TokenKeeper {
+/// Keeps an app logged in. Create one in each process, such as the app and its widget.
+public actor TokenKeeper {
     /// Errors of the storage, the transport and the signer are passed on, and are no logout.
-    enum Failure: Error, Equatable {
+    public enum Failure: Error, Equatable {
         /// Show the login. The reason is the server's, such as `expired`, `revoked`, `evicted` or
         /// `reused`; or `logout` after `logOut()`, or `no-login` if the storage has none.
         case loggedOut(reason: String)
@@ -136,7 +139,7 @@ actor TokenKeeper {
     private var refreshes: [String: Task<Pair, any Error>] = [:]
 
     /// Creates a keeper. `gateway` is the cluster's `gateway.public-url`.
-    init(
+    public init(
         gateway: URL,
         storage: any TokenStorage,
         transport: any TokenTransport = URLSession.forTokens,
@@ -148,7 +151,7 @@ actor TokenKeeper {
 
     /// Sends your backend's login request, stores its pair, and then ends the previous session. A
     /// step-up is such a login too. After a `logOut()` meanwhile, ends the new session and throws.
-    func logIn(_ request: URLRequest) async throws {
+    public func logIn(_ request: URLRequest) async throws {
         let lastLogout = decode(try await storage.read()).lastLogout
         let reply = try await requestPair(request, signer: signer, nonce: nil)
         guard let pair = reply.pair else { throw reply.failure }
@@ -167,7 +170,7 @@ actor TokenKeeper {
 
     /// Logs all processes out, also offline. Returns whether the server has ended the session.
     @discardableResult
-    func logOut() async throws -> Bool {
+    public func logOut() async throws -> Bool {
         try await update { record in
             record.retirePair()
             record.lastLogout = UUID()
@@ -178,7 +181,7 @@ actor TokenKeeper {
     /// Sends the logouts that have not reached the server, and returns whether all have now. Call
     /// it when the app becomes active.
     @discardableResult
-    func finishLogouts() async -> Bool {
+    public func finishLogouts() async -> Bool {
         do {
             for token in decode(try await storage.read()).unrevoked {
                 let reply = try await transport.reply(to: post("auth/revoke", "token=\(token)"))
@@ -194,7 +197,7 @@ actor TokenKeeper {
     }
 
     /// Sends a request to your backend with the id. After a 401, refreshes and repeats it once.
-    func send(_ request: URLRequest) async throws -> (body: Data, head: HTTPURLResponse) {
+    public func send(_ request: URLRequest) async throws -> (body: Data, head: HTTPURLResponse) {
         func attempt(_ id: String) async throws -> (body: Data, head: HTTPURLResponse) {
             var request = request
             request.setValue("Bearer \(id)", forHTTPHeaderField: "Authorization")
@@ -212,7 +215,7 @@ actor TokenKeeper {
     }
 
     /// Returns the id, as for a WebSocket. Refreshes first if it has expired, or is `refused`.
-    func accessToken(replacing refused: String? = nil) async throws -> String {
+    public func accessToken(replacing refused: String? = nil) async throws -> String {
         var pair = try await storedPair()
         let old = pair.id
         if old == refused || pair.expiresAt <= Date() {

@@ -1,9 +1,8 @@
 // The rules of docs/guides/phones.md, each with the order of events that needs it.
 
 import Foundation
+import HoldfastTokens
 import Testing
-
-@testable import PhoneTokens
 
 #if canImport(FoundationNetworking)
 import FoundationNetworking
