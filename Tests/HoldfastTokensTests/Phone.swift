@@ -93,6 +93,10 @@ actor Phone: TokenStorage, TokenTransport {
         let text = form + (request.value(forHTTPHeaderField: "Authorization") ?? "")
         guard let secret = text.firstMatch(of: /(\d{22})\.\w+\.(\d+)/) else {
             let handle = String(repeating: "\(sessions.count)", count: 22)
+            // As with a `DEVICE-ID`.
+            for (other, session) in sessions where session.current == 0 && !session.isUsed {
+                sessions[other]?.end = "revoked"
+            }
             sessions[handle] = Session()
             return Self.pair(handle, 0, seconds: idLife)
         }

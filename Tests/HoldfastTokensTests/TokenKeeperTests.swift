@@ -137,6 +137,27 @@ struct TokenKeeperTests {
         try await expectLogin(["revoked", "live"])
     }
 
+    @Test("the late reply to a login does not replace the login that has ended its session")
+    func overtakenLogin() async throws {
+        await phone.at(.reply) { try await widget.logIn() }
+        await #expect(throws: Failure.interrupted) { try await app.logIn() }
+        try await expectLogin(["revoked", "revoked", "live"])
+    }
+
+    @Test("a login replaces one that was stored meanwhile, if it has ended that one's session")
+    func overtakingLogin() async throws {
+        await phone.at(.request) { try await widget.logIn() }
+        try await app.logIn()
+        try await expectLogin(["revoked", "revoked", "live"])
+    }
+
+    @Test("a logout also ends a login in flight")
+    func loginAfterLogout() async throws {
+        await phone.at(.reply) { try await widget.logOut() }
+        await #expect(throws: Failure.loggedOut(reason: "logout")) { try await app.logIn() }
+        #expect(await phone.states == ["revoked", "revoked"])
+    }
+
     @Test("a request is not repeated with another login")
     func otherUser() async throws {
         await phone.at(.request) { try await app.logIn() }

@@ -152,16 +152,25 @@ public actor TokenKeeper {
     /// Sends your backend's login request, stores its pair, and then ends the previous session. A
     /// step-up is such a login too. After a `logOut()` meanwhile, ends the new session and throws.
     public func logIn(_ request: URLRequest) async throws {
-        let lastLogout = decode(try await storage.read()).lastLogout
+        let before = decode(try await storage.read())
         let reply = try await requestPair(request, signer: signer, nonce: nil)
         guard let pair = reply.pair else { throw reply.failure }
-        let record = try await update { record in
-            // A backend may answer a repeated login with the same session.
-            guard record.pair?.session != pair.session else { return }
-            // Rule 9.
-            guard record.lastLogout == lastLogout else { return record.revokeLater(pair) }
+        func store(in record: inout Record) {
+            // A backend may answer a repeated login with the same session. Rule 9.
+            guard record.pair?.session != pair.session, record.lastLogout == before.lastLogout,
+                record.pair == nil || record.pair?.session == before.pair?.session
+            else { return }
             record.retirePair()
             record.pair = pair
+        }
+        var record = try await update(store)
+        if record.pair?.session != pair.session {
+            // Rule 11. The refresh removes the stored pair if this login has ended its session.
+            _ = try? await accessToken(replacing: accessToken())
+            record = try await update { record in
+                store(in: &record)
+                if record.pair?.session != pair.session { record.revokeLater(pair) }
+            }
         }
         await finishLogouts()
         guard let stored = record.pair else { throw Failure.loggedOut(reason: record.reason) }
