@@ -122,7 +122,7 @@ struct PhoneTests {
     @Test("a guest becomes a user; a refused login leaves the guest, and a user passes on nothing")
     func guest() async throws {
         let guest = try await sessions.create(
-            for: "guest",
+            for: "guest:1",
             SessionOptions(fields: ["cart": [1], "role": [2]])
         )
         var request = options {
@@ -146,10 +146,29 @@ struct PhoneTests {
         #expect(try await valid(login.token) == nil)
     }
 
+    @Test("a step-up by an old token ends that, its successor and their children")
+    func stepUp() async throws {
+        let app = try await sessions.create(
+            for: "alice",
+            SessionOptions(fields: ["push": [1], "role": [2]])
+        )
+        let view = try await sessions.create(for: "alice", options { $0.parent = app.token })
+        guard case .rotated(let next) = try await sessions.rotateUntilUsed(app.token) else {
+            Issue.record("not rotated"); return
+        }
+        let listed = try await sessions.sessions(of: "alice", fields: ["push"])
+        #expect(listed.map(\.parent) == [next.token.handle, nil])
+        #expect(listed.map(\.fields) == [[:], ["push": [1]]])
+        _ = try await sessions.rotate(app.token, assurance: 2)
+        for ended in [app, next, view] { #expect(try await valid(ended.token) == nil) }
+        #expect(try await sessions.sessions(of: "alice").map(\.assurance) == [2])
+    }
+
     @Test("an old token keeps its old methods")
     func methods() async throws {
         let login = try await sessions.create(for: "alice", options { $0.methods = "pwd" })
-        guard case .rotated(let new) = try await sessions.rotate(login.token, methods: "hwk") else {
+        let rotation = try await sessions.rotate(login.token, grace: .seconds(30), methods: "hwk")
+        guard case .rotated(let new) = rotation else {
             Issue.record("not rotated"); return
         }
         #expect(

@@ -103,7 +103,7 @@ struct SessionMiddlewareTests {
     @Test("a guest's fields survive the login, and its token does not")
     func guest() async throws {
         let guest = try await store.client.sessions.create(
-            for: "guest",
+            for: "guest:1",
             SessionOptions(fields: ["cart": [1]])
         )
         let cookie = "__Host-session=" + guest.token.rawValue

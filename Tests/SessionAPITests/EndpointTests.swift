@@ -81,7 +81,7 @@ final class EndpointTests {
     @Test("every endpoint runs its command, and replies as described")
     func all() throws {
         let guest = try text(
-            call("sessions", ["subject": "guest", "fields": ["cart": "1"], "idle": NSNull()]),
+            call("sessions", ["subject": "guest:1", "fields": ["cart": "1"], "idle": NSNull()]),
             "id"
         )
         let login: Object = [
@@ -144,7 +144,19 @@ final class EndpointTests {
         try alive(String(id.prefix(22)), ended: String(guest.prefix(22)))
         try phoneAndLogout()
         try deviceAndErasure()
+        try childAndBound()
         #expect(called == Set(Endpoint.byPath.keys))
+    }
+
+    private func childAndBound() throws {
+        let id = try text(call("sessions", ["subject": "ida", "fields": ["at": "7"]]), "id")
+        try call("sessions/rotate", ["id": id, "until_used": true])
+        try call("sessions", ["subject": "ida", "parent_id": id])
+        let page = try call("sessions/list", ["subject": "ida", "fields": ["at"]])
+        let fields = (page["sessions"] as? [Object])?.map { $0["fields"] as? [String: String] }
+        #expect(fields == [["at": "7"], [:]])
+        let bound: Object = ["subject": "ida", "up_to": ["name": "at", "value": 6] as Object]
+        #expect(try call("sessions/revoke-all", bound)["ended"] as? Int == 1)
     }
 
     private func deviceAndErasure() throws {

@@ -33,7 +33,8 @@ struct OptionsTests {
             let endpoints = Endpoint.all.filter { $0.command[1].elementsEqual(command.name.utf8) }
             let offered = Set(
                 endpoints.flatMap {
-                    $0.members.compactMap(\.keyword) + ($0.keyUse == nil ? [] : ["REQ"])
+                    $0.members.flatMap { ($0.keyword ?? "").split(separator: " ").map(String.init) }
+                        + ($0.keyUse == nil ? [] : ["REQ"])
                 }
             )
             let options = Set(Self.options(in: command.row.syntax.arguments))

@@ -311,7 +311,7 @@ struct PhoneBackendTests {
             let guest = try await call(
                 number,
                 "sessions",
-                #"{"subject": "guest \#(number)", "fields": {"cart": "3"}}"#
+                #"{"subject": "guest:\#(number)", "fields": {"cart": "3"}}"#
             )["id"]
             let request = #"{"subject": "user \#(number)", "guest_id": "\#(guest)"}"#
             let (login, retry) = try await (

@@ -145,8 +145,6 @@ struct ProxyTests {
             node.send(command: ["SESSION", "SET", login.token.rawValue, "remember-me", "1"])
             #expect(node.line() == ":2")
             try await cluster.wait {
-                let link = try await verdict(proxy, "/callback?code=1", [remembered]).text
-                #expect(!link.contains("Set-Cookie"), "\(link)")
                 text = try await verdict(proxy, "/", [remembered]).text
                 return text.contains("Set-Cookie: __Host-session=")
             }

@@ -120,11 +120,20 @@ final class Household {
         sessions.removeAll { session in ended.contains { $0 === session } }
     }
 
-    private func check() {
-        let lag = cluster.clockLag
-        send("LIST \(subject)") { [self] reply in
+    /// Validates first: that brings the group's time, by which a list goes, up to date.
+    private func check(lag: Int) {
+        guard let id = endedIDs.popLast() else { return checkList() }
+        send("VALIDATE \(id) NOTOUCH") { [self] reply in
             // A group's clock that has fallen behind delays an expiry.
-            guard case .array(let entries) = reply, cluster.clockLag == lag else { return begin() }
+            guard cluster.clockLag == lag else { return begin() }
+            expect(reply["status"] != "valid", "accepts an ended id")
+            checkList()
+        }
+    }
+
+    private func checkList() {
+        send("LIST \(subject)") { [self] reply in
+            guard case .array(let entries) = reply else { return expect(false, "has no list") }
             let listed = entries.compactMap { $0["handle"] }
             if hasEvicted {
                 let lost = sessions.dropLast().first {
@@ -137,11 +146,7 @@ final class Household {
             let expected = sessions.map(\.handle).sorted()
             expect(listed.sorted() == expected, "lists \(listed.sorted()) instead of \(expected)")
             cluster.counts[.judgedHouseholds] += 1
-            guard let id = endedIDs.popLast() else { return step() }
-            send("VALIDATE \(id) NOTOUCH") { [self] reply in
-                expect(reply["status"] != "valid", "accepts an ended id")
-                step()
-            }
+            step()
         }
     }
 
@@ -151,8 +156,9 @@ final class Household {
     private func call(_ text: String, pause: Int = 0, _ rules: @escaping (RESPValue) -> Void) {
         send(text) { [self] reply in
             rules(reply)
-            let wait = pause == 0 ? 1 : UInt64(pause + cluster.clockLag)
-            cluster.after(cluster.milliseconds(wait...wait + 5), check)
+            let lag = cluster.clockLag
+            let wait = pause == 0 ? 1 : UInt64(pause + lag)
+            cluster.after(cluster.milliseconds(wait...wait + 5)) { self.check(lag: lag) }
         }
     }
 

@@ -44,6 +44,8 @@ final class SeededSecrets: SessionSecrets, @unchecked Sendable {
     func sum(ofScript source: [UInt8]) -> String { String(decoding: source, as: UTF8.self) }
     func isPublicKey(_ bytes: [UInt8]) -> Bool { false }
     func isSigned(_ text: [UInt8], _ signature: [UInt8], by key: [UInt8]) -> Bool { false }
-    func seal(_ new: SessionID, for old: SessionID) -> [UInt8] { [] }
-    func open(_ sealed: [UInt8], of handle: SessionHandle, for old: SessionID) -> SessionID? { nil }
+    func seal(_ new: SessionID, for old: SessionID) -> [UInt8] { Array(new.text.utf8) }
+    func open(_ sealed: [UInt8], of handle: SessionHandle, for old: SessionID) -> SessionID? {
+        SessionID(parsing: sealed)
+    }
 }
