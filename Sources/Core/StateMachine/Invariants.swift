@@ -100,10 +100,10 @@ extension StateMachine {
                     violations.append("session \(id): deadline")
                 }
                 if let handle = view.parent {
-                    let parent = storedRecord(handle, hash: hash(handle)).flatMap {
-                        isSession($0) ? SessionView(payload: records.payload($0)) : nil
+                    let parent = storedSession(handle).map {
+                        SessionView(payload: records.payload($0))
                     }
-                    if parent?.hasChildren != true || parent?.subject != view.subject {
+                    if parent?.tail.children.contains(view.handle) != true {
                         violations.append("session \(id) has lost its parent")
                     }
                 }

@@ -12,6 +12,8 @@ extension StateMachine {
     /// What a session needs besides its strings: header, optional parts, indexes, its event, and
     /// the record of a new shared agent.
     private static let sessionOverheadBytes = 1_024
+    /// The handles of a session's children, and of the sessions that it replaces.
+    private static let relativesBytes = 16 * (Limits.children + Limits.replacedSessions) + 2
     /// Ending a session creates a tombstone and an event.
     private static let stepsPerSession = 12 * Steps.record
     /// SETALL is priced by its sessions' fields if it has at most so many sessions.
@@ -128,7 +130,7 @@ extension StateMachine {
     /// A touch changes one word, but the state's digest needs the hash of the whole record.
     private static func price(ofTouching handles: [SessionHandle], in state: StateMachine?) -> Price
     {
-        let largest = Limits.sessionBytes + sessionOverheadBytes
+        let largest = Limits.sessionBytes + sessionOverheadBytes + relativesBytes
         let bytes = handles.reduce(0) { $0 + (state?.session($1)?.payload.count ?? largest) }
         return Price(steps: handles.count * 2 * Steps.record + bytes)
     }
@@ -269,7 +271,9 @@ extension CreateSession {
     fileprivate var placeAndDeviceBytes: Int {
         let label = place?.count ?? 0
         guard deviceID != nil else { return label }
+        let replaced = refresh == nil ? 0 : 16 * Limits.replacedSessions
         return label + KnownDevices.addedBytesMax + 2 * subject.count + ip.count + device.count
+            + replaced
     }
 }
 

@@ -180,14 +180,12 @@ extension StateMachine {
         guard parent != nil || create.parent == nil else { return .refused(.noParent) }
         let subjectHash = hash(create.subject, in: create.application)
         let device = level.has(.replacedLogins) ? create.replacedDevice : nil
-        if let device {
-            endSessions(of: create.subject, hash: subjectHash, on: device, where: \.isUnusedLogin)
-        }
+        let replaced = device.map { endUnusedLogins(of: create.subject, hash: subjectHash, on: $0) }
         guard var evicted = enforceCap(for: create, on: device, under: policy, subjectHash) else {
             recordEvent(.limitReached, create)
             return .limitReached
         }
-        if let parent { evicted += admitChild(of: parent) }
+        if let parent { evicted += admit(child: create.handle, to: parent) }
         var view = SessionLayout.session(
             of: create,
             under: policy,
@@ -195,7 +193,7 @@ extension StateMachine {
             sequence: nextSequence,
             agent: retainAgent(create.agent, for: create.application),
             parent: parent.map { SessionView(payload: records.payload($0)) },
-            isUsed: device == nil
+            replacing: replaced
         )
         let record = insertRecord(view.payload, deadline: view.timer)
         sessions.insert(record, hash: handleHash)

@@ -31,26 +31,31 @@ extension SessionView {
 }
 
 extension StateMachine {
-    /// Ends the live sessions of a device for which `isReplaced` is true.
-    mutating func endSessions(
-        of subject: ArraySlice<UInt8>,
-        hash: UInt32,
-        on device: UInt64,
-        where isReplaced: (SessionView) -> Bool
-    ) {
+    /// Ends the sessions of a device that were never used, and returns its others. The login keeps
+    /// those, so that a batch of first uses needs no search.
+    mutating func endUnusedLogins(of subject: ArraySlice<UInt8>, hash: UInt32, on device: UInt64)
+        -> [SessionHandle]
+    {
+        var used: [SessionHandle] = []
         for record in liveSessions(of: subject, hash: hash) where isSession(record) {
             let session = SessionView(payload: records.payload(record))
             records.steps &+= Steps.record
-            if session.ownDevice == device, isReplaced(session) {
+            guard session.ownDevice == device else { continue }
+            if session.isUnusedLogin {
                 revoke(record, .handedOver, at: time)
+            } else {
+                used.append(session.handle)
             }
         }
+        return used.suffix(Limits.replacedSessions)
     }
 
-    /// Ends the device's earlier sessions if this is the first use of a login.
+    /// Ends the sessions that a login replaces. The caller removes them from its tail.
     mutating func confirmLogin(of session: SessionView) {
-        guard session.isUnusedLogin, let device = session.ownDevice else { return }
-        let hash = hash(session.subject, in: session.application)
-        endSessions(of: session.subject, hash: hash, on: device) { $0.sequence < session.sequence }
+        for record in session.tail.replaced.compactMap(storedSession) {
+            guard let live = recordIfLive(record), liveView(live)?.ownDevice == session.ownDevice
+            else { continue }
+            revoke(live, .handedOver, at: time)
+        }
     }
 }

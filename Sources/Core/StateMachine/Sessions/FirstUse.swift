@@ -4,8 +4,8 @@
 package import Bytes
 import Keyspace
 
-/// The first validation of an id. It names the id, because a repeated refresh may have
-/// replaced that between the validation and this entry.
+/// The first validation of an id. It names the id, because a repeated refresh may have replaced
+/// that between the validation and this entry.
 package struct FirstUse: Equatable, Sendable {
     package var handle: SessionHandle
     package var id: ShortDigest
@@ -37,7 +37,7 @@ extension StateMachine {
             beginGrace(before: session)
             confirmLogin(of: session)
             var tail = session.tail
-            tail.isUnused = false
+            (tail.isUnused, tail.replaced) = (false, [])
             tail.tokens?.isUsed = true
             if let tokens = tail.tokens, tokens.isForBrowser {
                 let graceEndsAt = time.advanced(by: policy(of: session).refreshGrace)

@@ -42,23 +42,39 @@ extension StateMachine {
         return record
     }
 
-    /// Prepares a parent for one more child. Returns the number of children that this has ended.
-    mutating func admitChild(of record: RecordID) -> Int {
+    /// Adds a child to its parent. Returns the number of children that this has ended.
+    mutating func admit(child: SessionHandle, to record: RecordID) -> Int {
         let session = SessionView(payload: records.payload(record))
-        var tail = session.tail
-        tail.hasChildren = true
-        store(session.with(tail), in: record)
         let live = children(of: session).compactMap { recordIfLive($0) }
+        var tail = session.tail
+        tail.children =
+            live.suffix(Limits.children - 1).map { SessionLayout.handle(of: records.payload($0)) }
+            + [child]
+        store(session.with(tail), in: record)
         return evict(Array(live.dropLast(Limits.children - 1)))
     }
 
-    /// Returns the children with the oldest id first, including expired ones not yet removed.
-    private mutating func children(of parent: SessionView) -> [RecordID] {
+    /// Gives a parent the new handle of its child.
+    mutating func rename(child: SessionView, to handle: SessionHandle) {
+        guard let record = child.parent.flatMap(storedSession) else { return }
+        let parent = SessionView(payload: records.payload(record))
+        var tail = parent.tail
+        tail.children = tail.children.map { $0 == child.handle ? handle : $0 }
+        store(parent.with(tail), in: record)
+    }
+
+    /// Returns the record of a session, even if it has expired.
+    func storedSession(_ handle: SessionHandle) -> RecordID? {
+        storedRecord(handle, hash: hash(handle)).flatMap { isSession($0) ? $0 : nil }
+    }
+
+    /// Returns the children, including expired ones not yet removed.
+    private func children(of parent: SessionView) -> [RecordID] {
         guard parent.hasChildren else { return [] }
-        let hash = hash(parent.subject, in: parent.application)
-        let all = subjects.sessions(of: parent.subject, hash: hash, in: records)
-        records.steps &+= all.count * Steps.reference
-        return all.filter { SessionView(payload: records.payload($0)).parent == parent.handle }
+        // An unrelated session may have taken the handle of one that has ended.
+        return parent.tail.children.compactMap(storedSession).filter {
+            SessionView(payload: records.payload($0)).parent == parent.handle
+        }
     }
 
     /// Ends the children of a session that is ending, or lets them follow its rotation.
@@ -87,8 +103,8 @@ extension StateMachine {
 
     /// Returns a child's parent with any pending change of policy; empty if nothing is left of it.
     private func parentPayload(of child: SessionView) -> [UInt8] {
-        guard let handle = child.parent, let record = storedRecord(handle, hash: hash(handle)),
-            isSession(record), !SessionView(payload: records.payload(record)).isChild
+        guard let record = child.parent.flatMap(storedSession),
+            !SessionView(payload: records.payload(record)).isChild
         else { return [] }
         return visiblePayload(record) ?? []
     }

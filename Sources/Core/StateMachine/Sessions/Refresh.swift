@@ -164,7 +164,7 @@ extension StateMachine {
         let next = withNewPair(session, tokens, by: refresh, isRepeat: isRepeat)
         // A new address, user agent or list of methods may push the session over its size limit.
         guard next.isWithinSizeLimit else { return .refused(.tooLarge) }
-        confirmLogin(of: session)
+        if session.isUnusedLogin { confirmLogin(of: session) }
         if refresh.isLogin { disownChildren(of: session) }
         store(retainingAgent(of: noting(refresh, of: session, in: next)), in: record)
         if refresh.assurance != nil { raiseDevice(of: next) }
@@ -234,7 +234,7 @@ extension StateMachine {
             let address = refresh.client.ip.prefix(Limits.refreshAddressBytes)
             tail.refreshedFrom = address == client?.ip ?? session.ip ? nil : address
         }
-        tail.tokens = tokens
+        (tail.tokens, tail.replaced) = (tokens, [])
         tail.seed = graceEndsAt > time ? KeptSeed(seed: refresh.seed, until: graceEndsAt) : nil
         let id = NewID(handle: session.handle, digest: refresh.nextID, sequence: session.sequence)
         return SessionLayout.reissued(session, as: id, at: time, login, client, tail)

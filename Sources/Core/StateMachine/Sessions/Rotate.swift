@@ -14,8 +14,8 @@
 // Repeated rotations form a chain of links (`Chain.swift`).
 //
 // Logins. A rotation that follows reauthentication counts as a login. A may have been stolen
-// before it, so other requests with A do not receive the secret of B. While A may
-// still get B, a login with A or a rotation without grace replaces B, and so ends both.
+// before it, so other requests with A do not receive the secret of B. While A may still get B, a
+// login with A or a rotation without grace replaces B, and so ends both.
 //
 // A rotation must never:
 // - lead to a session outside the chain
@@ -210,6 +210,7 @@ extension StateMachine {
         }
         view = retainingAgent(of: view)
         beginGrace(before: old)
+        rename(child: old, to: rotate.successor)
         if rotate.excludesCopies { disownChildren(of: old) }
         end(record, .rotated(link))
         let new = insertRecord(view.payload, deadline: view.timer)
@@ -255,7 +256,7 @@ extension StateMachine {
             rotate.client,
             SessionTail(
                 parent: tail.parent,
-                hasChildren: tail.hasChildren,
+                children: tail.children,
                 isUnused: waitsForUse(rotate),
                 device: tail.device,
                 places: tail.places,

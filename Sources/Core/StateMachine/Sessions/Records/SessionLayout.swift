@@ -14,8 +14,8 @@
 //     82  version          8
 //     90  sequence         8      increases with each id that the group issues; never reused
 //     98  issuedAt         8      when this id was issued: at login, or at the last rotation
-//    106  rotations        1.5    number of old ids that are linked
-//    107  flags            1.5    the parts of the `SessionTail`
+//    106  rotations        3      11 bits: number of old ids that are linked
+//    107  flags                   13 bits: the parts of the `SessionTail`
 //    109  owner            1      the `ApplicationID`, above one bit: whether `agent` is an
 //                                 `AgentReference` instead of the text
 //    110  loggedInAt       8      the last login
@@ -76,7 +76,7 @@ enum SessionLayout {
         sequence: UInt64,
         agent: AgentReference?,
         parent: SessionView? = nil,
-        isUsed: Bool = true
+        replacing replaced: [SessionHandle]? = nil
     ) -> SessionView {
         let lifetime = create.lifetime ?? policy.lifetime ?? Limits.defaultLifetime
         let end = policy.end(for: lifetime, from: now, created: now)
@@ -121,6 +121,7 @@ enum SessionLayout {
         }
         guard create.level > .first else { return SessionView(payload: head) }
         var tail = SessionTail(awaitsGuest: create.awaitsGuest, parent: parent?.handle)
+        tail.replaced = replaced ?? []
         if create.isBindable { tail.loginID = ShortDigest(create.digest) }
         if policy.hasPlaces { tail.places = create.place.map { .label($0[...]) } }
         tail.seed = create.seed.map {
@@ -134,7 +135,7 @@ enum SessionLayout {
                 previousID: ShortDigest(create.digest),
                 idEndsAt: now.advanced(by: policy.idLifetime(idle: idle == .zero ? nil : idle)),
                 previousIDEndsAt: now,
-                isUsed: isUsed,
+                isUsed: replaced == nil,
                 needsProof: create.needsProof
             )
         }

@@ -6,9 +6,10 @@
 //       1  oldest id       handle 16
 //       2  earlier login   level 1 | time 8 | length-prefixed methods
 //      -1  parent          handle 16; the bits below 0 are in the byte before, from level 7 on
-//      -2  has children    nothing
+//      -2  children        count | handles
 //      -3  unused id       nothing
 //      -4  refreshed from  length-prefixed address
+//      -5  replaced        count | handles
 //       7  login's id      digest 16; this and the next two from level 4 on
 //       6  device          digest 8 | status 1 | level 1
 //       5  places          all up to the next part: `PlacesPart`
@@ -32,12 +33,14 @@ struct SessionTail: Equatable {
     var earlierLogin: Login?
     /// The current handle of the session with which this one ends (`Parents.swift`).
     var parent: SessionHandle?
-    /// Whether the session has ever been a parent.
-    var hasChildren = false
+    /// The current handles of its children, oldest first. Some may have ended.
+    var children: [SessionHandle] = []
     /// Whether the previous id stays valid until this one is used (`Rotate.swift`).
     var isUnused = false
     /// The address of the last refresh, unless it is that of the login.
     var refreshedFrom: ArraySlice<UInt8>?
+    /// The device's sessions that end at this login's first use (`DeviceLogins.swift`).
+    var replaced: [SessionHandle] = []
     /// The id of a login that has asked for a binding. It can always log out (`Bind.swift`).
     var loginID: ShortDigest?
     var device: LoginDevice?
@@ -47,6 +50,7 @@ struct SessionTail: Equatable {
 
     /// The bits of both bytes.
     fileprivate enum Part: UInt16 {
+        case replaced = 0x8
         case refreshedFrom = 0x10
         case unused = 0x20
         case children = 0x40
@@ -96,7 +100,7 @@ struct RefreshTokens: Equatable {
 
 extension SessionView {
     private var flags: UInt16 {
-        UInt16(truncatingIfNeeded: payload.word(at: SessionLayout.flags)) & 0xfff0
+        UInt16(truncatingIfNeeded: payload.word(at: SessionLayout.flags)) & 0xfff8
     }
 
     private func has(_ part: SessionTail.Part) -> Bool { flags & part.rawValue != 0 }
@@ -160,10 +164,15 @@ extension SessionView {
         var writer = head
         let issuedAt = SessionView(payload: writer.bytes).issuedAt
         var flags = tail.awaitsGuest ? SessionTail.Part.guest.rawValue : 0
-        if tail.hasChildren { flags |= SessionTail.Part.children.rawValue }
         if tail.isUnused { flags |= SessionTail.Part.unused.rawValue }
         func write(end: MachineTime) {
             writer.write(UInt32(clamping: end.duration(since: issuedAt).count))
+        }
+        func write(_ handles: [SessionHandle], as part: SessionTail.Part) {
+            guard !handles.isEmpty else { return }
+            flags |= part.rawValue
+            writer.writeCount(handles.count)
+            for handle in handles { writer.write(handle) }
         }
         if let oldest = tail.oldest {
             flags |= SessionTail.Part.oldest.rawValue
@@ -179,10 +188,12 @@ extension SessionView {
             flags |= SessionTail.Part.parent.rawValue
             writer.write(parent)
         }
+        write(tail.children, as: .children)
         if let address = tail.refreshedFrom {
             flags |= SessionTail.Part.refreshedFrom.rawValue
             writer.writeLengthPrefixed(address)
         }
+        write(tail.replaced, as: .replaced)
         if let id = tail.loginID {
             flags |= SessionTail.Part.loginID.rawValue
             writer.write(id)
@@ -214,18 +225,14 @@ extension SessionView {
         }
         // A copy without spare capacity, which would stay allocated for the session's life.
         var payload = writer.bytes.withUnsafeBufferPointer { [UInt8]($0) }
-        payload[SessionLayout.flags] = payload[SessionLayout.flags] & 0xf | UInt8(flags & 0xf0)
+        payload[SessionLayout.flags] = payload[SessionLayout.flags] & 7 | UInt8(flags & 0xf8)
         payload[SessionLayout.flags + 1] = UInt8(flags >> 8)
         self.init(payload: payload)
     }
 
     func readTail(_ reader: inout ByteReader) throws(DecodeError) -> SessionTail {
         guard has(.seed) || !has(.tokens) else { throw .unknownTag(UInt8(flags >> 8)) }
-        var tail = SessionTail(
-            awaitsGuest: has(.guest),
-            hasChildren: hasChildren,
-            isUnused: isUnused
-        )
+        var tail = SessionTail(awaitsGuest: has(.guest), isUnused: isUnused)
         if has(.oldest) { tail.oldest = try reader.readHandle() }
         if has(.earlierLogin) {
             tail.earlierLogin = Login(
@@ -235,9 +242,11 @@ extension SessionView {
             )
         }
         if has(.parent) { tail.parent = try reader.readHandle() }
+        if hasChildren { tail.children = try reader.readHandles() }
         if has(.refreshedFrom) {
             tail.refreshedFrom = try reader.readLengthPrefixed(limit: Limits.refreshAddressBytes)
         }
+        if has(.replaced) { tail.replaced = try reader.readHandles() }
         if has(.loginID) { tail.loginID = try reader.readShortDigest() }
         if has(.device) { tail.device = try LoginDevice(from: &reader) }
         if has(.places) {

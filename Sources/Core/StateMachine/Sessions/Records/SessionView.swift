@@ -28,7 +28,7 @@ package struct SessionView: Equatable, Sendable {
     package var issuedAt: MachineTime { time(at: SessionLayout.issuedAt) }
     /// The number of old ids that lead to the session.
     var rotations: UInt32 {
-        UInt32(truncatingIfNeeded: payload.word(at: SessionLayout.rotations) & 0xfff)
+        UInt32(truncatingIfNeeded: payload.word(at: SessionLayout.rotations) & 0x7ff)
     }
     var digest: SecretDigest { SessionLayout.digest(of: payload) }
     /// Starts at 1 and increases with each change to the fields.
