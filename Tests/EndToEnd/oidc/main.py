@@ -47,8 +47,10 @@ class Browser:
         expect(reply.status_code == 302, f"the provider refuses the login: {reply.text}")
         return str(reply.headers["Location"]).removeprefix(self.site)
 
-    def try_login(self) -> bool:
-        reply = self.ask(self.authorize())
+    def try_login(self, **changes: object) -> bool:
+        """Logs in, with these changes to the ID token."""
+        with self.provider.changing(**changes):
+            reply = self.ask(self.authorize())
         expect(reply.status_code == 302, f"the callback got {reply.status_code}")
         self.sub, self.sid = self.provider.claims["sub"], self.provider.claims["sid"]
         return bool(reply.headers["Location"] == "/")
@@ -105,6 +107,9 @@ class Trial:
         expect(other.ask(own.authorize()).status_code == 400, "the callback of another browser is accepted")
         for name in "nonce", "code_challenge":
             expect(own.ask(own.authorize(altered=name)).status_code == 400, f"a login with another {name} is accepted")
+        for changes in {"exp": None}, {"exp": int(time.time()) - 600}, {"iat": None}:
+            with self.provider.changing(**changes):
+                expect(own.ask(own.authorize()).status_code == 400, f"an ID token with {changes} is accepted")
         expect(COOKIE not in own.cookies | other.cookies, "a refused callback has set the cookie")
 
     def plain_logout(self) -> None:
@@ -136,6 +141,14 @@ class Trial:
             expect(phone in handles and stranger.is_logged_in(), f"a token with {kind} has logged out a phone or another user")
             self.provider.send(self.provider.sign(sid=own.sid), what="a token for an ended session")
         self.provider.send(self.provider.sign(sid="unknown"), what="a token with an unknown sid")
+
+    def real_tokens(self) -> None:
+        for name, shape in self.provider.real_shapes().items():
+            own, other, sub = self.browser(), self.browser(), shape.get("sub", secrets.token_hex())
+            expect(own.try_login(sub=sub, sid=shape.get("sid", "own")) and other.try_login(sub=sub), "a login has failed")
+            self.provider.send(self.provider.sign(**shape), what=f"the token of {name}")
+            expect(not own.is_logged_in(), f"the token of {name} has not ended its session")
+            expect(other.is_logged_in() == ("sid" in shape), f"the token of {name} treats the user's other browser wrongly")
 
     def overtaking_logouts(self) -> None:
         for kind in "sub and sid", "sid", "sub":
@@ -169,7 +182,7 @@ class Trial:
             "a list of events": {"events": list(EVENTS)},
             "a nonce": {"nonce": "n"},
             "neither sub nor sid": {"sub": None, "sid": None},
-            **{f"no {claim}": {claim: None} for claim in ("iss", "aud", "iat", "exp", "events")},
+            **{f"no {claim}": {claim: None} for claim in ("iss", "aud", "iat", "events")},
         }
         names: dict[str, Any] = {"sub": browser.sub, "sid": browser.sid}
         for what, changes in cases.items():
@@ -244,8 +257,8 @@ def main() -> int:
         # idpyoidc writes its keys into the current directory.
         with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), deployment(pathlib.Path(folder)) as trial:
             repeated = [trial.login, trial.plain_logout, trial.logout_tokens, trial.overtaking_logouts]
-            for step in (*repeated, trial.wrong_callbacks, trial.wrong_tokens, trial.killed_node, *repeated,
-                         trial.total_outage, trial.short_idle_timeout):
+            for step in (*repeated, trial.wrong_callbacks, trial.wrong_tokens, trial.real_tokens,
+                         trial.killed_node, *repeated, trial.total_outage, trial.short_idle_timeout):
                 step()
                 say(f"ok: {step.__name__.replace('_', ' ')}")
     except Failed as error:

@@ -1,10 +1,12 @@
 """Serves idpyoidc's OpenID provider from a thread. It asks for no password: the test names the user."""
+import contextlib
 import json
 import logging
 import secrets
 import threading
 import time
-from collections.abc import Callable
+import uuid
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import flask  # type: ignore[import]
@@ -29,6 +31,7 @@ class Provider:
         self.issuer, self.logout_url = f"http://127.0.0.1:{port}", f"{site}/backchannel-logout"
         # The claims of the latest ID token.
         self.claims: dict[str, Any] = {}
+        self.changes: dict[str, Any] = {}
         # Runs after an ID token is signed, and before the site gets it.
         self.before_reply: Callable[[], object] = lambda: None
         anybody: dict[str, Any] = {"class": "idpyoidc.server.user_authn.user.NoAuthn", "kwargs": {"user": ""}}
@@ -73,9 +76,18 @@ class Provider:
         self.server.context.authn_broker.pick(acr)[0]["method"].user = user
         return flask.redirect(self.process("authorization", parameters | {"acr_values": acr}))
 
+    @contextlib.contextmanager
+    def changing(self, **changes: object) -> Iterator[None]:
+        """Replaces these claims in ID tokens. `None` removes a claim."""
+        self.changes = changes
+        yield
+        self.changes = {}
+
     def issue_tokens(self) -> Any:
         tokens = json.loads(self.process("token", flask.request.form.to_dict()))
-        self.claims = factory(tokens["id_token"]).jwt.payload()
+        self.claims = factory(tokens["id_token"]).jwt.payload() | self.changes
+        if self.changes:
+            tokens["id_token"] = self.encode(self.claims, "JWT")
         self.before_reply()
         return tokens
 
@@ -83,12 +95,33 @@ class Provider:
         """Lets idpyoidc create and send its own logout token, which has only `sid`."""
         self.server.get_endpoint("session").do_verified_logout(sid)
 
-    def sign(self, key: Any = None, algorithm: str = "RS256", **changes: object) -> str:
-        """Returns a logout token, by default signed with the published key. `None` removes a claim."""
+    def encode(self, claims: dict[str, Any], header_type: str, key: Any = None, algorithm: str = "RS256") -> str:
+        """Returns a token, by default signed with the published key. `None` removes a claim."""
+        payload = json.dumps({name: value for name, value in claims.items() if value is not None})
+        return str(JWS(payload, alg=algorithm).sign_compact([key or self.key], protected={"typ": header_type}))
+
+    def sign(self, key: Any = None, algorithm: str = "RS256", header_type: str = "logout+jwt", **changes: object) -> str:
+        """Returns a logout token."""
         now = int(time.time())
         claims = {"iss": self.issuer, "aud": CLIENT, "iat": now, "exp": now + 120, "jti": secrets.token_hex(), "events": EVENTS}
-        payload = json.dumps({name: value for name, value in (claims | changes).items() if value is not None})
-        return str(JWS(payload, alg=algorithm, typ="logout+jwt").sign_compact([key or self.key]))
+        return self.encode(claims | changes, header_type, key, algorithm)
+
+    def real_shapes(self) -> dict[str, dict[str, Any]]:
+        """Returns the arguments of `sign` for the logout token of each provider in the guide. `log_out` covers idpyoidc."""
+        return {
+            # keycloak/keycloak at f78307e7: initLogoutToken in DefaultTokenManager.java, and LogoutToken.java.
+            "Keycloak": {"sub": str(uuid.uuid4()), "sid": secrets.token_urlsafe(18), "typ": "Logout"},
+            # The same, for a client that requires no session in the logout, and has its offline sessions revoked.
+            "Keycloak without sid": {"sub": str(uuid.uuid4()), "typ": "Logout",
+                                     "events": EVENTS | {"revoke_offline_access": True}},
+            # The example request in auth0.com/docs/authenticate/login/logout/back-channel-logout/configure-back-channel-logout.
+            "Auth0": {"header_type": "JWT", "sub": f"auth0|{secrets.token_hex(12)}", "sid": secrets.token_urlsafe(24),
+                      "trace_id": secrets.token_hex(8)},
+            # goauthentik/authentik at f133adfc: create_logout_token in providers/oauth2/utils.py.
+            "authentik": {"sub": secrets.token_hex(), "sid": secrets.token_hex(), "exp": int(time.time()) + 3600},
+            # ory/hydra at 4174065f: executeBackChannelLogout in consent/strategy_default.go.
+            "Ory Hydra": {"header_type": "JWT", "sid": str(uuid.uuid4()), "aud": [CLIENT], "exp": None},
+        }
 
     @property
     def key(self) -> Any:

@@ -27,8 +27,8 @@ SESSION_SECONDS, LOGIN_SECONDS, CLOCK_ERROR_SECONDS = 12 * 3600, 600, 2
 # Put your provider's values of `acr` here. All others count as level 1.
 LEVELS = {"https://refeds.org/profile/mfa": 2}
 LOGOUT_EVENT = "http://schemas.openid.net/event/backchannel-logout"
-CLAIMS = {name: {"essential": True} for name in ("iat", "exp")} | {
-    "iss": {"essential": True, "value": ISSUER}, "aud": {"essential": True, "value": CLIENT}}
+# Ory Hydra's logout tokens have no `exp`. Authlib checks it if it is present, and requires it of ID tokens.
+CLAIMS = {"iat": {"essential": True}, "iss": {"essential": True, "value": ISSUER}, "aud": {"essential": True, "value": CLIENT}}
 PAGE = """<p>{{ subject }}, level {{ aal }}</p>
 <form method="post" action="/logout"><input type="hidden" name="csrf" value="{{ fields.csrf }}"><button>Log out</button></form>"""
 
