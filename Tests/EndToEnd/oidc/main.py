@@ -1,6 +1,7 @@
 """Plays the browsers of docs/examples/oidc/website.py; see scripts/prove oidc."""
 import contextlib
 import http.cookies
+import itertools
 import json
 import os
 import pathlib
@@ -20,7 +21,7 @@ from provider import CLIENT, EVENTS, SECRET, Provider
 
 COOKIE = "__Host-session"
 ADDRESS, AGENT = "192.0.2.7", "Mozilla/5.0 Firefox/140.0"
-IDLE_SECONDS = 8
+IDLE_SECONDS, PAUSE_SECONDS = 8, 2
 
 
 class Browser:
@@ -47,13 +48,17 @@ class Browser:
         expect(reply.status_code == 302, f"the provider refuses the login: {reply.text}")
         return str(reply.headers["Location"]).removeprefix(self.site)
 
-    def try_login(self, **changes: object) -> bool:
-        """Logs in, with these changes to the ID token."""
+    def finish_login(self, callback: str, **changes: object) -> bool:
+        """Returns whether the site accepts the login, with these changes to its ID token."""
         with self.provider.changing(**changes):
-            reply = self.ask(self.authorize())
-        expect(reply.status_code == 302, f"the callback got {reply.status_code}")
+            reply = self.ask(callback)
         self.sub, self.sid = self.provider.claims["sub"], self.provider.claims["sid"]
-        return bool(reply.headers["Location"] == "/")
+        found = reply.status_code, reply.headers.get("Location") or reply.headers.get("Refresh")
+        expect(found in [(302, "/"), (200, f"{PAUSE_SECONDS}; url=/login")], f"the callback got {found}")
+        return bool(reply.status_code == 302)
+
+    def try_login(self, **changes: object) -> bool:
+        return self.finish_login(self.authorize(), **changes)
 
     def is_logged_in(self) -> bool:
         reply = self.ask("/")
@@ -107,9 +112,9 @@ class Trial:
         expect(other.ask(own.authorize()).status_code == 400, "the callback of another browser is accepted")
         for name in "nonce", "code_challenge":
             expect(own.ask(own.authorize(altered=name)).status_code == 400, f"a login with another {name} is accepted")
-        for changes in {"exp": None}, {"exp": int(time.time()) - 600}, {"iat": None}:
-            with self.provider.changing(**changes):
-                expect(own.ask(own.authorize()).status_code == 400, f"an ID token with {changes} is accepted")
+        for claim, value in ("exp", None), ("exp", int(time.time()) - 600), ("iat", None):
+            with self.provider.changing(**{claim: value}):
+                expect(own.ask(own.authorize()).status_code == 400, f"an ID token with {claim} {value} is accepted")
         expect(COOKIE not in own.cookies | other.cookies, "a refused callback has set the cookie")
 
     def plain_logout(self) -> None:
@@ -162,9 +167,65 @@ class Trial:
             self.provider.before_reply = lambda: None
             expect(not is_accepted and COOKIE not in browser.cookies, f"a login survives an overtaking token with {kind}")
             expect(not self.call("sessions/list", browser)["sessions"], f"a session is left after a token with {kind}")
-        # The marker of the user must not refuse later logins. The site allows two seconds for clocks, and rounds down.
-        time.sleep(3)
-        expect(browser.try_login() and browser.is_logged_in(), "the user cannot log in again")
+
+    def times_and_sids(self) -> None:
+        """A logout has the same result whether it arrives before or after a login, and if it is repeated."""
+        for claims, is_first in itertools.product((("sub", "sid"), ("sid",), ("sub",)), (False, True)):
+            # In the future, so that `auth_time` decides however slow this test is.
+            names, iat = {"sub": secrets.token_hex(), "sid": secrets.token_hex()}, int(time.time()) + 60
+            token = self.provider.sign(iat=iat, **{claim: names[claim] for claim in claims})
+            expect(self.browser().try_login(**names), "the login that leaves the pointer has failed")
+            if is_first:
+                self.provider.send(token)
+            sids = {"the same": names["sid"], "another": secrets.token_hex(), "no": None}
+            logins = {case: self.browser() for case in itertools.product(sids, (-1, 0, 1))}
+            for (which, offset), browser in logins.items():
+                browser.try_login(sub=names["sub"], sid=sids[which], iat=iat + offset, auth_time=iat + offset)
+            if not is_first:
+                self.provider.send(token)
+            for _ in range(2):
+                for (which, offset), browser in logins.items():
+                    stays = offset > 0 or (which == "another" and "sid" in claims)
+                    expect(browser.is_logged_in() == stays,
+                           f"a token with {claims} that arrives {'first' if is_first else 'last'} "
+                           f"{'ends' if stays else 'spares'} a login with {which} sid at {offset:+} s")
+                self.provider.send(token)
+
+    def logins_around_a_logout(self) -> None:
+        """Without `auth_time`, and with a provider's clock that is a minute slow or fast."""
+        for error in -60, 60:
+            browser, sub = self.browser(), secrets.token_hex()
+            callback = browser.authorize()
+            token = self.provider.sign(sub=sub, iat=int(time.time()) + error)
+            self.provider.send(token)
+            time.sleep(PAUSE_SECONDS)
+            expect(not browser.finish_login(callback, sub=sub, auth_time=None, iat=int(time.time()) + error),
+                   "a callback that was delayed until after the logout is accepted")
+            time.sleep(PAUSE_SECONDS)
+            expect(browser.try_login(sub=sub, auth_time=None, iat=int(time.time()) + error), "the user cannot log in again")
+            self.provider.send(token)
+            expect(browser.is_logged_in(), "a repeated token has ended a newer login")
+            self.provider.send(self.provider.sign(sub=sub, iat=int(time.time()) + error))
+            expect(not browser.is_logged_in(), "a new token has not ended the login")
+
+    def immediate_login(self) -> None:
+        """The provider still knows the user, as after a change of the password. The browser needs at most one pause."""
+        (browser,) = self.log_in(1)
+        earlier = int(time.time()) - 600
+        self.provider.send(self.provider.sign(sub=browser.sub))
+        if not browser.try_login(auth_time=earlier):
+            time.sleep(PAUSE_SECONDS)
+            expect(browser.try_login(auth_time=earlier), "the login is still refused after the pause")
+        expect(browser.is_logged_in(), "the user cannot log in again")
+
+    def many_repeats(self) -> None:
+        """The site keeps 100 markers for a user."""
+        sub, now = secrets.token_hex(), int(time.time())
+        self.provider.send(self.provider.sign(sub=sub, iat=now + 60))
+        old = self.provider.sign(sub=sub, iat=now - 60)
+        for _ in range(101):
+            self.provider.send(old)
+        expect(not self.browser().try_login(sub=sub), "repeats of an old token have evicted the marker of a newer one")
 
     def wrong_tokens(self) -> None:
         (browser,) = self.log_in(1)
@@ -258,6 +319,7 @@ def main() -> int:
         with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), deployment(pathlib.Path(folder)) as trial:
             repeated = [trial.login, trial.plain_logout, trial.logout_tokens, trial.overtaking_logouts]
             for step in (*repeated, trial.wrong_callbacks, trial.wrong_tokens, trial.real_tokens,
+                         trial.times_and_sids, trial.logins_around_a_logout, trial.immediate_login, trial.many_repeats,
                          trial.killed_node, *repeated, trial.total_outage, trial.short_idle_timeout):
                 step()
                 say(f"ok: {step.__name__.replace('_', ' ')}")

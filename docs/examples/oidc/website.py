@@ -3,6 +3,7 @@
 import hashlib
 import hmac
 import json
+import math
 import os
 import secrets
 import time
@@ -23,7 +24,7 @@ if "HOLDFAST_USER" in os.environ:
     CONNECTION["auth"] = os.environ["HOLDFAST_USER"], Path(os.environ["HOLDFAST_PASSWORD_FILE"]).read_bytes().rstrip(b"\r\n")
 COOKIE = "__Host-session"
 ATTRIBUTES: Object = {"secure": True, "httponly": True, "samesite": "Lax"}
-SESSION_SECONDS, LOGIN_SECONDS, CLOCK_ERROR_SECONDS = 12 * 3600, 600, 2
+SESSION_SECONDS, LOGIN_SECONDS = 12 * 3600, 600
 # Put your provider's values of `acr` here. All others count as level 1.
 LEVELS = {"https://refeds.org/profile/mfa": 2}
 LOGOUT_EVENT = "http://schemas.openid.net/event/backchannel-logout"
@@ -88,17 +89,28 @@ def current_session() -> Object:
 
 
 def scoped(claim: str, value: str) -> str:
-    """Returns a short name for a `sid` or `sub`, each of which is unique only within its issuer."""
+    """Returns a short name for a `sid` or `sub`, which is unique only within its issuer. `no-sid` takes a `sub`."""
     return f"{claim}:{hashlib.sha256(json.dumps([ISSUER, value]).encode()).hexdigest()}"
 
 
-def leave_note(subject: str, seconds: int, text: str | None = None) -> None:
+def leave_note(subject: str, seconds: int, text: str) -> None:
     """Stores a pointer or a marker as a session, and discards its id. A list returns `device`, but no fields."""
     holdfast("sessions", subject=subject, policy="notes", idle=0, ttl=seconds, device=text, max={"count": 100, "action": "evict"})
 
 
-def notes(subject: str) -> list[Object]:
-    return list(holdfast("sessions/list", subject=subject, count=100)["sessions"])
+def notes(subject: str) -> list[str]:
+    return [note["device"] for note in holdfast("sessions/list", subject=subject, count=100)["sessions"]]
+
+
+def last_logout(name: str) -> int:
+    """Returns the highest `iat` in the markers for a name from `scoped`, or 0."""
+    return max(map(int, notes(f"logout:{name}")), default=0)
+
+
+def leave_marker(name: str, iat: int) -> None:
+    # Repeats of an old token must not evict the marker of a newer one.
+    if iat > last_logout(name):
+        leave_note(f"logout:{name}", 2 * LOGIN_SECONDS, str(iat))
 
 
 @app.get("/")
@@ -110,7 +122,7 @@ def home() -> Any:
 
 @app.get("/login")
 def log_in() -> Any:
-    return provider.authorize_redirect(f"{SITE}/callback", state=f"{int(time.time())}.{secrets.token_urlsafe()}")
+    return provider.authorize_redirect(f"{SITE}/callback", state=f"{time.time()}_{secrets.token_urlsafe()}")
 
 
 @app.get("/callback")
@@ -120,19 +132,22 @@ def finish_login() -> Any:
     except OAuthError:
         abort(400)
     # Authlib has compared the state with the signed cookie, so the browser cannot have changed this time.
-    began = int(request.args["state"].partition(".")[0])
-    names = {claim: scoped(claim, claims[claim]) for claim in ("sub", "sid") if claims.get(claim)}
-    fields = {"csrf": secrets.token_urlsafe(), "issuer": ISSUER}
-    if "sid" in names:
-        fields["sid"] = names["sid"]
-        leave_note(names["sid"], SESSION_SECONDS + 2 * LOGIN_SECONDS, claims["sub"])
-    session = holdfast("sessions", subject=f"{ISSUER}|{claims['sub']}", ttl=SESSION_SECONDS, fields=fields,
+    elapsed = max(0, time.time() - float(request.args["state"].partition("_")[0]))
+    # The earliest second, by the provider's clock, in which it can have made this login. `iat` alone is too late:
+    # it is the time of this callback, which a browser can delay until after a logout.
+    login_time = int(max(claims["iat"] - math.ceil(elapsed), claims.get("auth_time") or 0))
+    sub, sid = claims["sub"], claims.get("sid")
+    name = scoped("sid", sid) if sid else scoped("no-sid", sub)
+    if sid:
+        leave_note(name, SESSION_SECONDS + 2 * LOGIN_SECONDS, sub)
+    fields = {"csrf": secrets.token_urlsafe(), "issuer": ISSUER, "sid": name, "login_time": str(login_time)}
+    session = holdfast("sessions", subject=f"{ISSUER}|{sub}", ttl=SESSION_SECONDS, fields=fields,
                        aal=LEVELS.get(claims.get("acr"), 1), amr=" ".join(claims.get("amr") or []) or None, **origin())
     # Only after the session exists: then a logout either finds the session, or has already left its marker.
-    logouts = [marker["created_at"] / 1000 for name in names.values() for marker in notes(f"logout:{name}")]
-    if max(logouts, default=0) >= began - CLOCK_ERROR_SECONDS or time.time() > began + LOGIN_SECONDS:
+    if login_time <= max(last_logout(name), last_logout(scoped("sub", sub))) or elapsed > LOGIN_SECONDS:
         holdfast("sessions/revoke", token=session["id"], reason="login outdated")
-        return redirect("/login")
+        # Rounding costs `login_time` up to two seconds, so an immediate redirect would be refused again, in a loop.
+        return '<a href="/login">Continue to log in</a>', {"Refresh": "2; url=/login", "Cache-Control": "no-store"}
     if current_session():
         holdfast("sessions/revoke", token=request.cookies[COOKIE], reason="new login")
     response = redirect("/")
@@ -151,6 +166,7 @@ def log_out() -> Any:
 
 @app.post("/backchannel-logout")
 def log_out_for_provider() -> Any:
+    """Ends the logins that the provider made up to the token's `iat`. If the token has a `sid`, only those with it or none."""
     try:
         # Checks the signature, issuer, audience and times. JWTClaims leaves out the rules that are only for ID tokens.
         claims = provider.parse_id_token({"id_token": request.form["logout_token"]}, None, CLAIMS, JWTClaims)
@@ -159,9 +175,14 @@ def log_out_for_provider() -> Any:
     sub, sid, events = claims.get("sub"), claims.get("sid"), claims.get("events")
     if not isinstance(events, dict) or not isinstance(events.get(LOGOUT_EVENT), dict) or "nonce" in claims or not (sub or sid):
         abort(400)
-    name = scoped("sid", sid) if sid else scoped("sub", sub)
-    leave_note(f"logout:{name}", 2 * LOGIN_SECONDS)
-    where = {"name": "sid", "value": name} if sid else {"name": "issuer", "value": ISSUER}
-    for user in {sub} if sub else {pointer["device"] for pointer in notes(name)}:
-        holdfast("sessions/revoke-all", subject=f"{ISSUER}|{user}", where=where, reason="back-channel logout")
+    name, iat = scoped("sid", sid) if sid else scoped("sub", sub), int(claims["iat"])
+    leave_marker(name, iat)
+    for user in {sub} if sub else set(notes(name)):
+        matches = [("issuer", ISSUER)]
+        if sid:
+            leave_marker(scoped("no-sid", user), iat)
+            matches = [("sid", name), ("sid", scoped("no-sid", user))]
+        for field, value in matches:
+            holdfast("sessions/revoke-all", subject=f"{ISSUER}|{user}", where={"name": field, "value": value},
+                     up_to={"name": "login_time", "value": iat}, reason="back-channel logout")
     return "", {"Cache-Control": "no-store"}
