@@ -1,3 +1,3 @@
 # The settings of the backend for phones, for 'holdfast apply'.
 policies:
-  mobile: {preset: mobile, places: true}
+  mobile: {preset: mobile}

@@ -1,6 +1,6 @@
 # For 'holdfast apply': see docs/operations/apply.md.
 policies:
-  mobile: {preset: mobile, places: true}
+  mobile: {preset: mobile}
   # An unused session ends after 26 minutes at the earliest, and after 31 at the latest.
   web: {idle: 26m, touch: 5m, ttl: 12h, max-evict: 10, count-own: true}
 

@@ -75,7 +75,7 @@ def try_sockets(site: Site) -> None:
 
 
 def try_backends(site: Site) -> None:
-    site.tool("apply", ROOT / "docs/examples/phones.yaml")
+    site.tool("policy set mobile --preset mobile --places")
     with backend(site, "Phones/backend.py"):
         try_phones(site)
     with backend(site, "Sockets/server.py"):

@@ -1,4 +1,4 @@
-"""A backend for phones. docs/guides/phones.md explains it; main.swift is the same in Swift.
+"""A backend for phones. docs/guides/phones.md explains it; main.swift is the Swift version.
 
     python3 docs/examples/Phones/backend.py                      # on http://127.0.0.1:8080
 
@@ -8,11 +8,12 @@ Another cluster, with TLS and a user of it:
     HOLDFAST_CERTIFICATE_AUTHORITY=ca.pem
     HOLDFAST_USER=web HOLDFAST_PASSWORD_FILE=/run/secrets/holdfast
 
-It accepts the password "demo" and the code "123456": put your own checks in their place.
+It accepts the password "demo", the code "123456" and the old token "old-demo": put your own checks in their place.
 It needs only the standard library. In production, use a framework and keep connections open.
 """
 
 import base64
+import hashlib
 import http.client
 import json
 import os
@@ -22,6 +23,7 @@ import time
 import urllib.error
 import urllib.request
 import uuid
+from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -31,6 +33,7 @@ Object = dict[str, Any]
 LOCAL_NODES = "http://127.0.0.1:7401,http://127.0.0.1:7402,http://127.0.0.1:7403"
 URLS = os.environ.get("HOLDFAST_URLS", LOCAL_NODES).split(",")
 TLS = ssl.create_default_context(cafile=os.environ.get("HOLDFAST_CERTIFICATE_AUTHORITY"))
+POLICY = os.environ.get("SESSION_POLICY", "mobile")
 HEADERS = {"Content-Type": "application/json"}
 if "HOLDFAST_USER" in os.environ:
     password = Path(os.environ["HOLDFAST_PASSWORD_FILE"]).read_bytes().rstrip(b"\r\n")
@@ -41,6 +44,8 @@ preferred = 0
 # Stands in for your database of password hashes.
 passwords: dict[str, str] = {}
 passwords_lock = threading.Lock()
+# Stands in for the system that you move from: the user of each token, by the token's hash.
+old_tokens = {hashlib.sha256(b"old-demo").hexdigest(): "alice"}
 
 
 class Refusal(Exception):
@@ -83,6 +88,14 @@ def accepts(user: str, password: object) -> bool:
     return password == passwords.get(user, "demo")
 
 
+def log_out_everywhere(user: str) -> None:
+    # The old tokens first: the second check of a login depends on this order.
+    for key, owner in old_tokens.copy().items():
+        if owner == user:
+            old_tokens.pop(key, None)
+    holdfast("sessions/revoke-all", subject=user)
+
+
 def tokens(session: Object) -> Object:
     return {"accessToken": session["id"], "refreshToken": session["refresh_token"]}
 
@@ -100,7 +113,11 @@ class Backend(BaseHTTPRequestHandler):
         # A library with a DPoP key may use that scheme, although the id is a bearer token.
         if scheme.lower() not in ("bearer", "dpop"):
             raise Refusal(401)
-        session = holdfast("sessions/validate", id=token.strip(), **self.origin())
+        session = holdfast("sessions/validate", id=token.strip(), fields=["old-token"], **self.origin())
+        # The phone has stored its new pair, so it needs the old token no more.
+        if key := session.get("fields", {}).get("old-token"):
+            old_tokens.pop(key, None)
+            holdfast("fields/unset", id=token.strip(), names=["old-token"])
         if session["aal"] < aal:
             raise Refusal(401, f'error="insufficient_user_authentication", acr_values="{aal}"')
         return session
@@ -113,12 +130,23 @@ class Backend(BaseHTTPRequestHandler):
         if not accepts(user, body.get("password")) or code not in (None, "123456"):
             raise Refusal(401)
         options: Object = {"aal": 2, "amr": "pwd otp"} if code else {"aal": 1, "amr": "pwd"}
-        options |= {"device": body.get("device"), "device_id": body.get("deviceId") or None, **self.origin()}
+        return self.create(user, body, options, lambda: accepts(str(user), body.get("password")))
+
+    def move(self, body: Object) -> Object:
+        """Exchanges a token of the previous system. The token stays valid for now, because the reply may be lost."""
+        key = hashlib.sha256(str(body["oldToken"]).encode(errors="replace")).hexdigest()
+        if not (user := old_tokens.get(key)):
+            raise Refusal(401)
+        options = {"aal": 1, "amr": "old-token", "fields": {"old-token": key}, "device_id": body.get("deviceId") or key}
+        return self.create(user, body, options, lambda: key in old_tokens)
+
+    def create(self, user: str, body: Object, options: Object, is_still_allowed: Callable[[], bool]) -> Object:
+        options = {"device": body.get("device"), "device_id": body.get("deviceId") or None, **self.origin()} | options
         if "DPoP" in self.headers:
             options["key"] = self.headers["DPoP"]
-        session = holdfast("sessions", subject=user, policy="mobile", refresh=True, **options)
+        session = holdfast("sessions", subject=user, policy=POLICY, refresh=True, **options)
         # Again: a change of the password may have ended all sessions before this one existed.
-        if not accepts(user, body.get("password")):
+        if not is_still_allowed():
             holdfast("sessions/revoke-handle", handle=session["handle"], subject=user, reason="old password")
             raise Refusal(401)
         return tokens(session) | {
@@ -138,13 +166,13 @@ class Backend(BaseHTTPRequestHandler):
             if not accepts(user, body.get("password")) and not accepts(user, new):
                 raise Refusal(403)
             passwords[user] = new
-        holdfast("sessions/revoke-all", subject=user)
+        log_out_everywhere(user)
 
     def route(self, body: Object) -> Object | list[Object] | None:
         token = str(body.get("refreshToken", ""))
         match self.command, self.path:
             case "POST", "/login":
-                return self.log_in(body)
+                return self.move(body) if "oldToken" in body else self.log_in(body)
             case "GET", "/me":
                 return {"user": self.session()["subject"]}
             case "POST", "/refresh":
@@ -169,7 +197,7 @@ class Backend(BaseHTTPRequestHandler):
             case "POST", "/logout-device":
                 holdfast("sessions/revoke-handle", handle=body.get("handle"), subject=self.session()["subject"])
             case "POST", "/logout-everywhere":
-                holdfast("sessions/revoke-all", subject=self.session()["subject"])
+                log_out_everywhere(self.session()["subject"])
             case "POST", "/password":
                 self.change_password(body)
             case _:

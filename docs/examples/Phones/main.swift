@@ -1,4 +1,4 @@
-// A backend for phones. docs/guides/phones.md explains it; backend.py is the same in Python.
+// A backend for phones. docs/guides/phones.md explains it; backend.py is the Python version.
 //
 //     swift run phones-example                                  # on http://127.0.0.1:8080
 //
