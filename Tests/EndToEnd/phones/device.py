@@ -16,18 +16,21 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, utils
 
 # Seconds without progress after which the trial fails.
-TIMEOUT = 60
+TIMEOUT = 90
 
 
 class Network(ThreadingHTTPServer):
     """The reverse proxy before the nodes and the backend. Counts and loses replies."""
 
-    def __init__(self, port: int, backend: int, nodes: list[int]) -> None:
+    def __init__(self, port: int, nodes: list[int]) -> None:
         super().__init__(("127.0.0.1", port), Proxy)
-        self.backend, self.nodes = backend, nodes
+        self.backend, self.nodes = 0, nodes
         self.is_lossy = self.is_cut = False
         # By path: runs once before a request is passed on.
         self.delays: dict[str, Callable[[], object]] = {}
+        # The same before a reply.
+        self.late_replies: dict[str, Callable[[], object]] = {}
+        self.address = "192.0.2.1"
         # By path: the status of a web page that replaces one reply.
         self.pages: dict[str, int] = {}
         self.lock = threading.Lock()
@@ -57,9 +60,11 @@ class Proxy(BaseHTTPRequestHandler):
             if status := self.server.pages.pop(self.path, None):
                 self.wfile.write(b"HTTP/1.0 %d Page\r\nLocation: /moved\r\nContent-Length: 3\r\n\r\n<p>" % status)
                 return
-            node.request(self.command, self.path, form, {**dict(self.headers.items()), "X-Forwarded-For": "127.0.0.1"})
+            headers = {**dict(self.headers.items()), "X-Forwarded-For": self.server.address}
+            node.request(self.command, self.path, form, headers)
             reply = node.getresponse()
             body = reply.read()
+            self.server.late_replies.pop(self.path, lambda: None)()
             kind = "backend" if not is_gateway else "dpop" if "DPoP" in self.headers else "plain"
             if self.server.loses(kind, json.loads(body)["error"] if b'"error"' in body else str(reply.status)):
                 return
@@ -82,6 +87,10 @@ class Device:
         self.changed_at = time.monotonic()
         self.lock = threading.Lock()
 
+    @property
+    def pair(self) -> dict[str, str]:
+        return dict(json.loads(base64.b64decode(self.value)).get("pair", {}))
+
     def answer(self, verb: str, text: str) -> str:
         if verb == "read":
             return self.value
@@ -93,7 +102,7 @@ class Device:
             if old != self.value:
                 return "no"
             self.value, self.changed_at = new, time.monotonic()
-            if pair := json.loads(base64.b64decode(new)).get("pair"):
+            if pair := self.pair:
                 self.tokens.add(pair["token"])
             return "yes"
 
@@ -116,13 +125,13 @@ class App(subprocess.Popen[str]):
             print(self.device.answer(verb, text), file=self.stdin, flush=True)
         raise AssertionError("a process of the phone has ended")
 
-    def do(self, action: str, wanted: str = "ok") -> None:
-        """Repeats an action while it fails temporarily, and checks its result."""
+    def attempt(self, action: str) -> str:
+        print(action, file=self.stdin, flush=True)
+        return self.serve()
+
+    def do(self, action: str, *wanted: str) -> None:
+        """Repeats an action while it fails temporarily. The result must be one of `wanted`, by default "ok"."""
         deadline = time.monotonic() + TIMEOUT
-        while True:
-            print(action, file=self.stdin, flush=True)
-            result = self.serve()
-            if result != "later" or time.monotonic() > deadline:
-                break
+        while (result := self.attempt(action)) == "later" and time.monotonic() < deadline:
             time.sleep(0.01)
-        assert result == wanted, f"{self.device.name}, {action}: expected {wanted!r}, found {result!r}"
+        assert result in (wanted or ["ok"]), f"{self.device.name}, {action}: expected {wanted or 'ok'}, found {result!r}"

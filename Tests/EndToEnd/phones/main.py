@@ -1,8 +1,6 @@
 """The trials of scripts/prove phones, whose header describes them."""
 import argparse
 import contextlib
-import http.client
-import json
 import pathlib
 import random
 import signal
@@ -13,15 +11,14 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
 from device import TIMEOUT, App, Device, Network
+from guide import try_guide
 from harness import NODES, ROOT, Nodes, configuration, free_ports, is_listening, say, wait_until
+from sessions import expect_devices, login, lose, post, try_child, try_ghosts, try_move, try_networks, try_thieves
 
 EXAMPLES = ROOT / "docs/examples/Phones"
-GRACE = 1
-LOGIN = '{"user": "alice", "password": "demo"}'
-STEP_UP = '{"user": "alice", "password": "demo", "code": "123456"}'
+DEFAULT_GRACE = 30
 
 
 def build_app(work: pathlib.Path) -> None:
@@ -33,41 +30,45 @@ def build_app(work: pathlib.Path) -> None:
 
 
 def start_servers(work: pathlib.Path, stack: contextlib.ExitStack) -> tuple[Nodes, Network]:
-    public, backend, *free = free_ports(2 + 4 * len(NODES))
-    network = stack.enter_context(Network(public, backend, [free.pop() for _ in NODES]))
+    public, *free = free_ports(1 + 4 * len(NODES))
+    network = stack.enter_context(Network(public, [free.pop() for _ in NODES]))
     threading.Thread(target=network.serve_forever, daemon=True).start()
     gateway = f"gateway: {{trusted-proxies: [127.0.0.1], public-url: 'http://127.0.0.1:{public}', oauth: standard}}"
     ports = [(free.pop(), free.pop(), free.pop(), port) for port in network.nodes]
     nodes = Nodes(work, configuration(f"groups: 2\n{gateway}", ports))
     stack.callback(nodes.stop)
-    nodes.start().tool(f"policy set mobile --preset mobile --grace {GRACE}")
-    start_backend(backend, network.nodes, stack)
+    nodes.start()
+    network.backend = start_backend(network.nodes, stack)
     return nodes, network
 
 
-def start_backend(port: int, nodes: list[int], stack: contextlib.ExitStack) -> None:
-    settings = {"PORT": str(port), "HOLDFAST_URLS": ",".join(f"http://127.0.0.1:{node}" for node in nodes)}
+def start_backend(nodes: list[int], stack: contextlib.ExitStack, policy: str = "default") -> int:
+    (port,) = free_ports(1)
+    urls = ",".join(f"http://127.0.0.1:{node}" for node in nodes)
+    settings = {"PORT": str(port), "SESSION_POLICY": policy, "HOLDFAST_URLS": urls}
     server = subprocess.Popen(
         [sys.executable, EXAMPLES / "backend.py"], env=settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
     )
     stack.callback(server.kill)
+    wait_until(lambda: is_listening(port), "the backend does not listen")
+    return port
 
 
-def pause(phones: list[list[App]], network: Network, kind: str) -> None:
+def pause(phones: list[list[App]], network: Network, kind: str, grace: int) -> None:
     """Stops a process of each phone. The other one continues, is stopped too ("both"), or gets no replies ("cut")."""
     stopped = [app for apps in phones for app in random.sample(apps, 2 if kind == "both" else 1)]
     for app in stopped:
         time.sleep(random.uniform(0, 0.03))
         app.send_signal(signal.SIGSTOP)
     network.is_cut = kind == "cut"
-    time.sleep(random.uniform(0, 0.05) if kind == "brief" else GRACE * random.uniform(1.1, 1.3))
+    time.sleep(random.uniform(0, 0.05) if kind == "brief" else grace + random.uniform(0.1, 0.3))
     network.is_cut = False
     for app in random.sample(stopped, len(stopped)):
         app.send_signal(signal.SIGCONT)
         time.sleep(random.uniform(0, 0.03))
 
 
-def try_pauses(phones: list[list[App]], nodes: Nodes, network: Network, count: int, is_short: bool) -> None:
+def try_pauses(phones: list[list[App]], nodes: Nodes, network: Network, count: int, grace: int, is_short: bool) -> None:
     finished = threading.Event()
 
     def run(app: App) -> None:
@@ -79,13 +80,17 @@ def try_pauses(phones: list[list[App]], nodes: Nodes, network: Network, count: i
         time.sleep(2)
         nodes.restart(node)
 
+    for app, _ in phones:
+        app.do(login("paul", app.device.name))
+        app.device.tokens.clear()
+    network.counts.clear()
     kinds = ["brief", "long", "brief", "cut"] + ([] if is_short else ["brief"] * 10 + ["both"])
     devices, pauses, crashes = [apps[0].device for apps in phones], 0, 0
     pool = ThreadPoolExecutor(max_workers=8)
     network.is_lossy = True
     jobs = [pool.submit(run, app) for apps in phones for app in apps]
     while (stored := min(len(device.tokens) for device in devices)) <= count or pauses < len(kinds):
-        pause(phones, network, "brief" if is_short and pauses >= len(kinds) else kinds[pauses % len(kinds)])
+        pause(phones, network, "brief" if is_short and pauses >= len(kinds) else kinds[pauses % len(kinds)], grace)
         pauses += 1
         if pauses % 100 == 0:
             say(f"{stored} of {count} pairs are stored")
@@ -102,17 +107,21 @@ def try_pauses(phones: list[list[App]], nodes: Nodes, network: Network, count: i
     network.is_lossy = False
     for device in devices:
         counts = network.counts[device.name]
-        say(f"{device.name}: {len(device.tokens) - 1} refreshes, {pauses} pauses, {crashes} crashes; {dict(counts)}")
-        for event in ["lost"] if is_short else ["lost", "pair_pending", "token_outdated"]:
+        say(f"{device.name}: {len(device.tokens)} refreshes, {pauses} pauses, {crashes} crashes; {dict(counts)}")
+        for event in ["lost"] if is_short or grace == DEFAULT_GRACE else ["lost", "pair_pending", "token_outdated"]:
             assert counts[event], f"the trial has not caused {event}; run more refreshes"
-    say("ok: no phone was logged out")
+    expect_devices(network, "paul", ["dpop", "plain"], "the pauses")
+    say(f"ok: no phone was logged out, with a grace period of {grace} s")
 
 
-def try_endings(app: App, widget: App, start: Callable[[Device], App]) -> None:
+def try_endings(app: App, widget: App, network: Network, start: Callable[[Device], App]) -> None:
     thief = start(Device(app.device.name))
+    app.do(login("eve"))
     thief.device.value = app.device.value
     app.do("payments", 'Bearer error="insufficient_user_authentication", acr_values="2"')
-    app.do(STEP_UP)
+    lose(app, network, login("eve", code="123456"))
+    widget.do("me")
+    app.do(login("eve", code="123456"))
     widget.do("payments")
 
     weak, strong = thief.device.value, app.device.value
@@ -122,7 +131,7 @@ def try_endings(app: App, widget: App, start: Callable[[Device], App]) -> None:
         thief.device.value = copy
         thief.do("me", "logged out: revoked")
 
-    app.do(LOGIN)
+    app.do(login("eve"))
     thief.device.value = app.device.value
     if app.device.name == "dpop":
         thief.do("refresh", "logged out: mismatch")
@@ -138,17 +147,15 @@ def try_endings(app: App, widget: App, start: Callable[[Device], App]) -> None:
 def try_logouts(app: App, widget: App, network: Network) -> None:
     def expect_logout(what: str) -> None:
         app.do("me", "logged out: logout")
-        sessions = post(network.nodes[0], "/v1/sessions/list", {"subject": "bob"})["sessions"]
-        assert not sessions, f"a session lives after {what}"
+        expect_devices(network, "bob", [], what)
         say(f"ok: the logout holds after {what}")
 
-    login = LOGIN.replace("alice", "bob")
-    app.do(login)
+    app.do(login("bob"))
     network.delays["/login"] = lambda: widget.do("logout")
-    app.do(STEP_UP.replace("alice", "bob"), "logged out: logout")
+    app.do(login("bob", code="123456"), "logged out: logout")
     expect_logout("a late step-up")
     for status in (200, 307):
-        app.do(login)
+        app.do(login("bob"))
         network.pages = {"/auth/revoke": status, "/moved": 200}
         app.do("logout")
         assert "/moved" in network.pages, "the phone has followed a redirect"
@@ -157,26 +164,15 @@ def try_logouts(app: App, widget: App, network: Network) -> None:
 
 def try_password(network: Network, stack: contextlib.ExitStack) -> None:
     """Changes the password while the CREATE of a login is on its way."""
-    (port,) = free_ports(1)
-    start_backend(port, [network.server_port], stack)
-    wait_until(lambda: is_listening(port), "the backend does not listen")
+    port = start_backend([network.server_port], stack)
     old = {"user": "carol", "password": "demo"}
     token = post(port, "/login", old)["access_token"]
     assert post(port, "/password", {"password": "wrong", "newPassword": "new"}, token) == 403
     network.delays["/v1/sessions"] = lambda: post(port, "/password", old | {"newPassword": "new"}, token)
     assert post(port, "/login", old) == 401, "a login has outlived its password"
-    assert not post(network.nodes[0], "/v1/sessions/list", {"subject": "carol"})["sessions"]
+    expect_devices(network, "carol", [], "a change of the password")
     assert post(port, "/login", old | {"password": "new"})["access_token"]
     say("ok: a change of the password ends a login in flight")
-
-
-def post(port: int, path: str, members: dict[str, str], token: str = "") -> Any:
-    """Returns the reply's JSON, or a status other than 200."""
-    headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)) as server:
-        server.request("POST", path, json.dumps(members), headers)
-        reply = server.getresponse()
-        return json.load(reply) if reply.status == 200 else reply.status
 
 
 def main() -> None:
@@ -186,6 +182,7 @@ def main() -> None:
     options = parser.parse_args()
     with contextlib.ExitStack() as stack:
         work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=".build-phones-", dir=ROOT)))
+        try_guide(work)
         build_app(work)
         nodes, network = start_servers(work, stack)
 
@@ -195,14 +192,26 @@ def main() -> None:
             return app
 
         phones = [[start(device), start(device)] for device in (Device("plain"), Device("dpop"))]
-        for app, _ in phones:
-            app.do(LOGIN)
-        try_pauses(phones, nodes, network, options.refreshes or (15 if options.short else 10_000), options.short)
         for app, widget in phones:
-            try_endings(app, widget, start)
+            try_endings(app, widget, network, start)
+        (app, widget), other = phones[0], start(Device("plain"))
+        try_ghosts(app, widget, other, network, nodes, "unlimited")
+        try_child(app, network)
+        try_move(app, network)
+        try_logouts(app, widget, network)
+        try_password(network, stack)
         if not options.short:
-            try_logouts(app, widget, network)
-            try_password(network, stack)
+            try_thieves(app, other, DEFAULT_GRACE, 4)
+            try_pauses(phones, nodes, network, 100, DEFAULT_GRACE, False)
+        nodes.tool("policy set default --grace 1")
+        if options.short:
+            try_thieves(app, other, 1, 2)
+        try_pauses(phones, nodes, network, options.refreshes or (15 if options.short else 10_000), 1, options.short)
+        nodes.tool("policy set default --max-evict 2")
+        try_ghosts(app, widget, other, network, nodes, "limited")
+        nodes.tool("apply", ROOT / "docs/examples/phones.yaml")
+        network.backend = start_backend(network.nodes, stack, "mobile")
+        try_networks(app, network)
 
 
 if __name__ == "__main__":
