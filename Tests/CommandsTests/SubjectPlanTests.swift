@@ -131,6 +131,7 @@ final class SubjectPlanTests {
     func bareHandle() throws {
         let handle = try text(run("SESSION CREATE eve")["handle"]) ?? ""
         #expect(throws: ErrorReply.self) { try self.run("SESSION REVOKE \(handle)") }
+        #expect(throws: ErrorReply.self) { try self.run("SESSION REVOKE HANDLE \(handle)") }
         #expect(try run("SESSION REVOKE \(handle) SUBJECT bob") == .integer(0))
         #expect(try run("SESSION REVOKE \(handle) SUBJECT eve") == .integer(1))
     }

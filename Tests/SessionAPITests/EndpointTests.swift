@@ -156,6 +156,7 @@ final class EndpointTests {
         let fields = (page["sessions"] as? [Object])?.map { $0["fields"] as? [String: String] }
         #expect(fields == [["at": "7"], [:]])
         let bound: Object = ["subject": "ida", "up_to": ["name": "at", "value": 6] as Object]
+        #expect(Problem(ErrorReply("NOPERM no fields"), isRepeatable: true).code == .forbidden)
         #expect(try call("sessions/revoke-all", bound)["ended"] as? Int == 1)
     }
 

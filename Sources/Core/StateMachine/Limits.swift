@@ -106,7 +106,7 @@ package enum Limits {
     /// Maximum number of live sessions with the same parent.
     package static let children = 16
     /// The most sessions that a login's first use ends. Only levels below 7 leave more than one.
-    static let replacedSessions = 16
+    static let rivals = 16
     /// A session keeps so much of the address of its last refresh. IPv6 needs 45 bytes.
     static let refreshAddressBytes = 64
     /// Maximum size of an outcome that a group keeps for repeats: the largest value's.

@@ -12,8 +12,8 @@ extension StateMachine {
     /// What a session needs besides its strings: header, optional parts, indexes, its event, and
     /// the record of a new shared agent.
     private static let sessionOverheadBytes = 1_024
-    /// The handles of a session's children, and of the sessions that it replaces.
-    private static let relativesBytes = 16 * (Limits.children + Limits.replacedSessions) + 2
+    /// The handles of a session's children, and of its rivals.
+    private static let relativesBytes = 16 * (Limits.children + Limits.rivals) + 2
     /// Ending a session creates a tombstone and an event.
     private static let stepsPerSession = 12 * Steps.record
     /// SETALL is priced by its sessions' fields if it has at most so many sessions.
@@ -244,7 +244,7 @@ extension Command {
         case .create(let create):
             create.fields.byteCount + 2 * create.subject.count + create.ip.count
                 + create.agent.count + create.device.count + create.methods.count
-                + create.placeAndDeviceBytes
+                + create.placeAndDeviceBytes + (create.parent == nil ? 0 : Limits.labelBytes)
         case .rotate(let rotate):
             (rotate.client.map { $0.ip.count + $0.agent.count + ($0.place?.count ?? 0) } ?? 0)
                 + (rotate.methods?.count ?? 0)
@@ -271,9 +271,10 @@ extension CreateSession {
     fileprivate var placeAndDeviceBytes: Int {
         let label = place?.count ?? 0
         guard deviceID != nil else { return label }
-        let replaced = refresh == nil ? 0 : 16 * Limits.replacedSessions
+        // A login and each of its rivals name each other.
+        let rivals = refresh == nil ? 0 : 34 * Limits.rivals
         return label + KnownDevices.addedBytesMax + 2 * subject.count + ip.count + device.count
-            + replaced
+            + rivals
     }
 }
 

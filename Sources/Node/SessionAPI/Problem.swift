@@ -73,6 +73,7 @@ package struct Problem: Error, Sendable {
             case "OOM": .full
             case "OVERLOADED": .overloaded
             case "OLDLEVEL": .oldLevel
+            case "NOPERM": .forbidden
             default: .unavailable
             }
         self.init(code, error.message)

@@ -10,24 +10,30 @@ import Testing
 struct ParentTests {
     private var machine = StateMachine.latest
 
-    private func child(_ number: Int, of parent: Int, _ subject: String = "alice") -> Command {
-        var create = login(number, subject, idle: 0)
+    private func child(
+        _ number: Int,
+        of parent: Int,
+        _ subject: String = "alice",
+        lifetime: UInt64 = 10_000_000
+    ) -> Command {
+        var create = login(number, subject, idle: 0, lifetime: lifetime)
         create.parent = ParentID(handle: handle(parent), digest: digest(parent))
         return .create(create)
     }
 
     private mutating func logIn(idle: UInt64 = 0, policy: String = "") {
         var create = login(1, "alice", idle: idle)
-        create.policy = bytes(policy)
+        (create.policy, create.assurance) = (bytes(policy), 2)
         _ = machine.apply(.create(create))
         machine.at(10)
         _ = machine.apply(child(2, of: 1))
     }
 
-    @Test("a child keeps the time of its parent's login, and needs a valid parent of its subject")
+    @Test("a child has its parent's login, and needs a valid parent of its subject")
     mutating func creation() throws {
         logIn()
-        #expect(machine.session(handle(2))?.loggedInAt == .test(0))
+        #expect(machine.session(handle(2))?.login == Login(assurance: 2, at: .test(0)))
+        #expect(machine.apply(child(2, of: 1)) != .handleTaken)
         for refused in [child(3, of: 2), child(3, of: 9), child(3, of: 1, "bob")] {
             #expect(machine.apply(refused) == .refused(.noParent))
         }
@@ -37,11 +43,27 @@ struct ParentTests {
         #expect(try Command(from: &reader) == child(3, of: 1) && child(3, of: 1).level == .latest)
     }
 
-    @Test("the oldest child gives way")
+    @Test("the child that ends first gives way")
     mutating func limit() {
         logIn()
-        for number in 3..<3 + Limits.children { _ = machine.apply(child(number, of: 1)) }
-        #expect([1, 2, 3].map { machine.status($0) } == [.valid, .revoked, .valid])
+        for number in 3..<3 + Limits.children {
+            _ = machine.apply(child(number, of: 1, lifetime: 60_000))
+        }
+        #expect([2, 3, 4].map { machine.status($0) } == [.valid, .revoked, .valid])
+    }
+
+    @Test("a logout of the others keeps the trust in the device of a parent", arguments: [1, 2])
+    func trust(kept: Int) {
+        var (machine, create) = (machine, login(1, "alice"))
+        (create.assurance, create.deviceID) = (2, 7)
+        _ = machine.apply(.create(create))
+        _ = machine.apply(child(2, of: 1))
+        _ = machine.apply(.revokeAll(RevokeSubject(subject: bytes("alice"), except: handle(kept))))
+        (create.handle, create.assurance) = (handle(3), 1)
+        _ = machine.apply(.create(create))
+        #expect(
+            machine.status(1) == .valid && machine.session(handle(3))?.loginDevice?.assurance == 2
+        )
     }
 
     @Test("a logout of all counts each session once, and its events have the reason")

@@ -147,6 +147,20 @@ struct SafeDefaultTests {
         #expect(machine.isConsistent)
     }
 
+    @Test("a request that was on its way during a step-up is refused, but is no theft")
+    func inFlight() {
+        var (machine, policy) = (StateMachine.latest, SessionPolicy.builtIn)
+        policy.reuse = .end
+        _ = machine.apply(.setPolicy(policy))
+        _ = machine.apply(.create(login(1, "alice")))
+        _ = machine.apply(.rotate(rotation(of: 1, to: 2, grace: .zero)))
+        for (time, status) in [(29_999, .valid), (30_000, .revoked)] as [(UInt64, StatusWord)] {
+            machine.at(time)
+            _ = machine.apply(.misuse([Misuse(handle: handle(1), kind: .afterEnd)]))
+            #expect(machine.status(1) == .revoked && machine.status(2) == status)
+        }
+    }
+
     @Test("an id from before a login cannot replace that login's")
     func afterLogin() {
         var (machine, rotate) = (
@@ -174,8 +188,34 @@ struct SafeDefaultTests {
         }
         for number in 3...5 { _ = machine.apply(Self.phone(number, device: 2, cap: cap)) }
         func listed() -> [SessionHandle] { machine.list(bytes("alice")).map(\.handle) }
-        #expect(listed() == (cap == .unlimited ? [1, 2, 5] : [1, 5]).map(handle))
+        #expect(listed() == [1, 2, 5].map(handle))
         machine.use(5)
         #expect(listed() == [1, 5].map(handle) && machine.isConsistent)
+    }
+
+    @Test("a phone that keeps its tokens ends a lost login, once that login's id has expired")
+    func lostLogin() {
+        var machine = StateMachine.latest
+        _ = machine.apply(Self.phone(0, device: 1))
+        machine.use(0)
+        _ = machine.apply(Self.phone(9, device: 1, cap: .rejectAbove(1)))
+        for (pair, time, count) in [(0, 499_999, 2), (1, 500_000, 1)] as [(Int, UInt64, Int)] {
+            machine.at(time)
+            _ = machine.apply(.refresh(refresh(of: pair, to: pair + 1)))
+            #expect(machine.list(bytes("alice")).count == count && machine.isConsistent)
+        }
+        #expect(machine.status(0, digest: digest(2)) == .valid)
+    }
+
+    @Test("a device's session and its unused login count once, and are evicted together")
+    func rivals() {
+        var machine = StateMachine.latest
+        _ = machine.apply(Self.phone(1, device: 1))
+        machine.use(1)
+        _ = machine.apply(Self.phone(2, device: 1))
+        _ = machine.apply(Self.phone(3, device: 2, cap: .rejectAbove(2)))
+        #expect([1, 2, 3].allSatisfy { machine.status($0) == .valid })
+        _ = machine.apply(Self.phone(4, device: 3, cap: .evictAbove(2)))
+        #expect(machine.list(bytes("alice")).map(\.handle) == [3, 4].map(handle))
     }
 }

@@ -216,7 +216,9 @@ extension SessionEvent {
             guard !text.isEmpty else { return "" }
             // A thief may have chosen the text, which must not read as a part of the sentence.
             let line = TerminalText.line(Array(text))
-            return " \(words) \(NetworkAddress(text) == nil ? JSON.quote(line) : line)"
+            guard NetworkAddress(text) == nil else { return " \(words) \(line)" }
+            let quoted = line.unicodeScalars.map { $0 == "\"" ? "'" : String($0) }.joined()
+            return " \(words) \"\(quoted)\""
         }
         let secret = reason.elementsEqual("refreshed".utf8) ? "refresh token" : "id"
         let summary =

@@ -51,7 +51,8 @@ private struct LoginOptions {
 
 extension ErrorReply {
     static let noParent = ErrorReply(
-        "CONFLICT PARENT must be a valid id of the same subject, and have no parent itself"
+        "CONFLICT PARENT must be a valid id of the same subject, and have no parent itself; "
+            + "validate it first"
     )
 }
 

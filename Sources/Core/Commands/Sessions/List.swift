@@ -123,8 +123,9 @@ extension RequestReader {
                 }
                 (query.after, query.count) = (cursor, query.count ?? RequestBounds.pageDefault)
             case "FIELDS":
-                let count = try integer(frame, option.value())
-                guard 1...Int64(RequestBounds.listedFieldsMax) ~= count else {
+                guard let count = frame.integer(try option.value()),
+                    1...Int64(RequestBounds.listedFieldsMax) ~= count, option.hasValues(Int(count))
+                else {
                     throw ErrorReply(
                         "ERR FIELDS takes a count of 1 to \(RequestBounds.listedFieldsMax), then the names"
                     )

@@ -32,22 +32,8 @@ extension CommandTable {
 
 extension RequestReader {
     func revoke(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
-        let handle: SessionHandle
-        var digest: SecretDigest?
-        var family: ShortDigest?
-        if let parsedHandle = frame.withBytes(2, { SessionHandle($0) }) {
-            handle = parsedHandle
-        } else if let token = frame.withBytes(2, { RefreshSecret(parsingCookie: $0) }) {
-            (handle, family) = (token.handle, shortDigest(token.family))
-        } else {
-            let id = try presentedID(frame)
-            handle = id.handle
-            // Anyone can send an id with a valid handle: a wrong secret must not end the session.
-            digest = secrets.digest(ofSecret: id.secret)
-        }
-        var revoke = RevokeSession(handle: handle, digest: digest)
-        (revoke.family, revoke.application) = (family, application.id)
-        if revoke.isByHandle { revoke.databases = application.databases }
+        // The options come first, so that `REVOKE HANDLE handle` is an error, not an unknown id.
+        var revoke = RevokeSession(handle: SessionHandle(high: 0, low: 0))
         var allowsHandle = false
         var option = OptionCursor(frame, from: 3)
         while option.next() {
@@ -57,14 +43,24 @@ extension RequestReader {
             default: try read(&option, into: &revoke.note)
             }
         }
+        if let handle = frame.withBytes(2, { SessionHandle($0) }) {
+            (revoke.handle, revoke.databases) = (handle, application.databases)
+        } else if let token = frame.withBytes(2, { RefreshSecret(parsingCookie: $0) }) {
+            (revoke.handle, revoke.family) = (token.handle, shortDigest(token.family))
+        } else {
+            let id = try presentedID(frame)
+            // Anyone can send an id with a valid handle: a wrong secret must not end the session.
+            (revoke.handle, revoke.digest) = (id.handle, secrets.digest(ofSecret: id.secret))
+        }
+        revoke.application = application.id
         // Handles are public, and the text may be any user's cookie.
         guard !revoke.isByHandle || allowsHandle || revoke.subject != nil else {
             throw ErrorReply(
                 "ERR this is a handle, not an id; add SUBJECT and its owner, "
-                    + "or HANDLE if it does not come from a user"
+                    + "or end with HANDLE if it does not come from a user"
             )
         }
-        return .keyed(slot: handle.slot, action: .write(.revoke(revoke)) { $0.reply })
+        return .keyed(slot: revoke.handle.slot, action: .write(.revoke(revoke)) { $0.reply })
     }
 
     func revokeAll(_ frame: RequestFrame) throws(ErrorReply) -> Operation {

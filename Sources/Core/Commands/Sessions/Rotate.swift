@@ -86,6 +86,11 @@ extension RequestReader {
 
     private func reply(to outcome: Outcome, rotating old: SessionID, to new: IssuedID) -> RESPValue
     {
+        if outcome == .handleTaken, new.seed != nil {
+            return .error(
+                "CONFLICT this request's key was used with other arguments; use a new key"
+            )
+        }
         guard case .rotated(let result) = outcome else { return outcome.replyOrStatus }
         if result.successor == new.id.handle {
             // With a key, a successor that was rotated too has no seed; its secret is sealed.

@@ -59,7 +59,9 @@ package struct AccessPolicy: Equatable, Sendable {
         var caller = caller
         if demand.servesBackup, caller.proof == .user(.backup) { caller.proof = .user(.operation) }
         var access = caller.port == .gateway && demand.servesGateway ? .checker : demand.access
-        if demand.servesSupport, caller.port != .gateway, caller.proof == .user(.support) {
+        if demand.servesSupport, !demand.readsFields, caller.port != .gateway,
+            caller.proof == .user(.support)
+        {
             access = .user
         }
         switch caller.proof {

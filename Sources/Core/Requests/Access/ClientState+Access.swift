@@ -75,6 +75,10 @@ extension ClientState {
                 // NOAUTH prompts a node to log in and to repeat the request.
                 (principal.isAnonymous ? "NOAUTH" : "NOPERM")
                     + " only nodes with the cluster's keys may send this"
+            case .role
+            where principal.proof == .user(.support) && request?.demand.readsFields == true:
+                "NOPERM the role 'support' has no permissions to read fields; leave out "
+                    + "the options FIELDS, WHERE and UPTO"
             case .role:
                 "NOPERM User \(String(decoding: userName, as: UTF8.self)) has no permissions to "
                     + "run the '\(command)' command"

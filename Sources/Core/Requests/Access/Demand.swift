@@ -33,6 +33,8 @@ package struct Demand: Sendable {
     private(set) var scope = CommandScope.shared
     private(set) var servesGateway = false
     private(set) var servesSupport: Bool
+    /// Whether an option shows the values of fields, which closes the command to `support`.
+    private(set) var readsFields = false
     private(set) var servesBackup = false
     private(set) var subject = Subject.data
     private(set) var change: Change?
@@ -56,12 +58,10 @@ package struct Demand: Sendable {
         case .multiGroup(let operation): access = operation.stricterAccess ?? access
         case .keyed(let step):
             if !step.isPinned { subject = .slot }
-            if case .read(_, .sessions(_, _, withFields: true)) = step.action {
-                servesSupport = false
-            }
+            if case .read(_, .sessions(_, _, withFields: true)) = step.action { readsFields = true }
             guard case .write(let command, _) = step.action else { return }
-            // The reply would show whether a field has a value.
-            if case .revokeAll(let revoke) = command { servesSupport = !revoke.readsFields }
+            // The count would show whether a field has a value.
+            if case .revokeAll(let revoke) = command { readsFields = revoke.readsFields }
             change =
                 switch command {
                 case .audited(.user, by: _): .users

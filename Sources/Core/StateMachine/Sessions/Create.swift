@@ -80,6 +80,9 @@ package enum SubjectCap: Equatable, Sendable {
 }
 
 extension CreateSession {
+    /// Whether it describes an authentication of its own. A child otherwise has its parent's.
+    var isLogin: Bool { assurance > 0 || !methods.isEmpty }
+
     var level: ClusterLevel {
         if parent != nil { return .seventh }
         if needsProof || isBindable || place != nil || deviceID != nil { return .fourth }
@@ -178,9 +181,16 @@ extension StateMachine {
         guard !records.isFull else { return .refused(.recordLimitReached) }
         let parent = create.parent.flatMap { self.parent($0, of: create) }
         guard parent != nil || create.parent == nil else { return .refused(.noParent) }
+        var create = create
+        let parentView = parent.map { SessionView(payload: records.payload($0)) }
+        let inherited = create.isLogin ? nil : parentView
+        if let inherited {
+            (create.assurance, create.methods) = (inherited.assurance, inherited.methods)
+            guard isStorable(create) else { return .refused(.tooLarge) }
+        }
         let subjectHash = hash(create.subject, in: create.application)
         let device = level.has(.replacedLogins) ? create.replacedDevice : nil
-        let replaced = device.map { endUnusedLogins(of: create.subject, hash: subjectHash, on: $0) }
+        let used = device.map { endUnusedLogins(of: create.subject, hash: subjectHash, on: $0) }
         guard var evicted = enforceCap(for: create, on: device, under: policy, subjectHash) else {
             recordEvent(.limitReached, create)
             return .limitReached
@@ -192,8 +202,9 @@ extension StateMachine {
             at: time,
             sequence: nextSequence,
             agent: retainAgent(create.agent, for: create.application),
-            parent: parent.map { SessionView(payload: records.payload($0)) },
-            replacing: replaced
+            parent: parentView,
+            loggedInAt: inherited?.loggedInAt,
+            rivals: used.map { challenge($0, by: create.handle) }
         )
         let record = insertRecord(view.payload, deadline: view.timer)
         sessions.insert(record, hash: handleHash)
@@ -202,7 +213,7 @@ extension StateMachine {
         counters.created &+= 1
         recordEvent(.created, create)
         if let device = create.deviceID { view = recognizeDevice(device, of: record) }
-        return .created(loginInfo(of: view), evicted: evicted)
+        return .created(loginInfo(of: view, for: create), evicted: evicted)
     }
 
     /// Returns the result of a create whose handle is in use: by the first attempt of the same
@@ -222,12 +233,13 @@ extension StateMachine {
         if level.has(.strictRepeats), create.seed == nil, view.hasOtherRules(than: create) {
             return .handleTaken
         }
-        return .created(loginInfo(of: view), evicted: 0)
+        return .created(loginInfo(of: view, for: create), evicted: 0)
     }
 
-    private func loginInfo(of session: SessionView) -> SessionInfo {
+    private func loginInfo(of session: SessionView, for create: CreateSession) -> SessionInfo {
         var info = info(of: session)
-        info.device = session.loginDevice
+        // A child is on its parent's device, but has learned nothing new about it.
+        if !session.isChild || create.deviceID != nil { info.device = session.loginDevice }
         return info
     }
 
@@ -254,7 +266,8 @@ extension StateMachine {
     }
 
     /// Applies the subject's session limit. Returns the number of evicted sessions, or `nil` if the
-    /// login is rejected. Children count only toward `Limits.sessionsPerSubject`.
+    /// login is rejected. Children, and all but one session of a device, count only toward
+    /// `Limits.sessionsPerSubject`.
     private mutating func enforceCap(
         for create: CreateSession,
         on device: UInt64?,
@@ -272,7 +285,11 @@ extension StateMachine {
         var live = liveSessions(of: create.subject, hash: subjectHash)
         records.steps &+= live.count * Steps.reference
         let total = live.count
-        live.removeAll { SessionView(payload: records.payload($0)).isChild }
+        live.removeAll { record in
+            let session = SessionView(payload: records.payload(record))
+            return session.isChild || device != nil && session.ownDevice == device
+                || session.hasRivals && session.isUnusedLogin && !rivals(of: session).isEmpty
+        }
         var evicted: [RecordID] = []
         if own != .unlimited {
             let isDefault = policy.name == SessionPolicy.builtIn.name
@@ -280,11 +297,11 @@ extension StateMachine {
                 let name = SessionView(payload: records.payload($0)).policy
                 return name == policy.name || name.isEmpty && isDefault
             }
-            guard let oldest = excess(of: same, over: own, on: device) else { return nil }
+            guard let oldest = excess(of: same, over: own) else { return nil }
             evicted = oldest
             live.removeAll(where: Set(oldest).contains)
         }
-        guard let others = excess(of: live, over: all, on: device),
+        guard let others = excess(of: live, over: all),
             total - evicted.count - others.count < Limits.sessionsPerSubject
         else { return nil }
         return evict(evicted + others)
@@ -293,26 +310,26 @@ extension StateMachine {
     /// Ends sessions for a limit, and returns their number.
     mutating func evict(_ sessions: [RecordID]) -> Int {
         let note = RevocationReason.evicted.note
-        for record in sessions { revoke(record, note, at: time) }
+        for record in sessions where isSession(record) {
+            let all = [record] + rivals(of: SessionView(payload: records.payload(record)))
+            for each in all { revoke(each, note, at: time) }
+        }
         counters.evicted &+= UInt64(sessions.count)
         return sessions.count
     }
 
     /// Returns the sessions that must end before one more fits; `nil` if the cap ends none.
-    private func excess(of live: [RecordID], over cap: SubjectCap, on device: UInt64?)
+    private func excess(of live: [RecordID], over cap: SubjectCap)
         -> [RecordID]?
     {
         let excess = live.count - cap.sessionsMax + 1
         guard excess > 0 else { return [] }
+        guard case .evictAbove = cap else { return nil }
         // The list is in the order of the ids, except that a refresh keeps its session's place.
         var oldest = live.map { (record: $0, session: SessionView(payload: records.payload($0))) }
         if oldest.contains(where: \.session.hasRefreshTokens) {
             oldest.sort { $0.session.issuedAt < $1.session.issuedAt }
         }
-        let replaced = device == nil ? [] : oldest.filter { $0.session.ownDevice == device }
-        if replaced.count >= excess { return replaced.prefix(excess).map(\.record) }
-        guard case .evictAbove = cap else { return nil }
-        if device != nil { oldest = replaced + oldest.filter { $0.session.ownDevice != device } }
         return oldest.prefix(excess).map(\.record)
     }
 }
@@ -321,7 +338,7 @@ extension SessionView {
     /// Whether a login with this session's id asks for other rules. Timeouts cannot tell: a renewal
     /// changes them. A login with `REQ` needs no check, because its id follows from its arguments.
     fileprivate func hasOtherRules(than create: CreateSession) -> Bool {
-        create.policy != policy || create.assurance != assurance
+        create.policy != policy || create.assurance != assurance && (create.isLogin || !isChild)
             || create.key != bindingRecord.key?.hash || (create.refresh != nil) != hasRefreshTokens
             || (create.parent != nil) != isChild
     }

@@ -35,9 +35,8 @@ extension StateMachine {
                 continue
             }
             beginGrace(before: session)
-            confirmLogin(of: session)
             var tail = session.tail
-            (tail.isUnused, tail.replaced) = (false, [])
+            (tail.isUnused, tail.rivals) = (false, settleRivals(of: session))
             tail.tokens?.isUsed = true
             if let tokens = tail.tokens, tokens.isForBrowser {
                 let graceEndsAt = time.advanced(by: policy(of: session).refreshGrace)

@@ -88,7 +88,7 @@ extension StateMachine {
             records.kind(record) == .tombstone
         else { return }
         let tombstone = TombstoneView(payload: records.payload(record))
-        guard !tombstone.isReported, !tombstone.isInGrace(at: time) else { return }
+        guard !tombstone.isReported, !isExcused(tombstone, at: time) else { return }
         replaceRecord(
             record,
             with: SessionLayout.reported(tombstone),
@@ -110,10 +110,15 @@ extension StateMachine {
     }
 }
 
-extension TombstoneView {
-    /// Whether this id was rotated and is still in its grace period, regardless of what has
-    /// happened to its successor since.
-    func isInGrace(at time: MachineTime) -> Bool { link.map { $0.graceEndsAt > time } ?? false }
+extension StateMachine {
+    /// Whether a request with this rotated id may still be an honest one, regardless of what has
+    /// happened to its successor since. Without a grace period such requests are refused, but they
+    /// were on their way all the same.
+    func isExcused(_ tombstone: TombstoneView, at time: MachineTime) -> Bool {
+        guard let end = tombstone.link?.graceEndsAt else { return false }
+        let hadNoGrace = end == tombstone.endedAt && level.has(.safeSessions)
+        return end.advanced(by: hadNoGrace ? Limits.defaultGrace : .zero) > time
+    }
 }
 
 extension SessionView {

@@ -45,13 +45,16 @@ extension StateMachine {
     /// Adds a child to its parent. Returns the number of children that this has ended.
     mutating func admit(child: SessionHandle, to record: RecordID) -> Int {
         let session = SessionView(payload: records.payload(record))
-        let live = children(of: session).compactMap { recordIfLive($0) }
+        var live = children(of: session).compactMap { recordIfLive($0) }
+            .map { (record: $0, session: SessionView(payload: records.payload($0))) }
+        // An unused ticket gives way before a web view that is in use.
+        let soonest = live.indices.min { live[$0].session.expiresAt < live[$1].session.expiresAt }
+        let evicted =
+            live.count < Limits.children ? nil : soonest.map { live.remove(at: $0).record }
         var tail = session.tail
-        tail.children =
-            live.suffix(Limits.children - 1).map { SessionLayout.handle(of: records.payload($0)) }
-            + [child]
+        tail.children = live.map(\.session.handle) + [child]
         store(session.with(tail), in: record)
-        return evict(Array(live.dropLast(Limits.children - 1)))
+        return evict(evicted.map { [$0] } ?? [])
     }
 
     /// Gives a parent the new handle of its child.

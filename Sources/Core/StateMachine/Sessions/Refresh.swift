@@ -161,10 +161,14 @@ extension StateMachine {
         guard refresh.knownIssue == nil || time > session.issuedAt else {
             return .refused(.tokenJustReplaced)
         }
-        let next = withNewPair(session, tokens, by: refresh, isRepeat: isRepeat)
+        var next = withNewPair(session, tokens, by: refresh, isRepeat: isRepeat)
         // A new address, user agent or list of methods may push the session over its size limit.
         guard next.isWithinSizeLimit else { return .refused(.tooLarge) }
-        if session.isUnusedLogin { confirmLogin(of: session) }
+        if session.hasRivals {
+            var tail = next.tail
+            tail.rivals = settleRivals(of: session)
+            next = next.with(tail)
+        }
         if refresh.isLogin { disownChildren(of: session) }
         store(retainingAgent(of: noting(refresh, of: session, in: next)), in: record)
         if refresh.assurance != nil { raiseDevice(of: next) }
@@ -234,7 +238,7 @@ extension StateMachine {
             let address = refresh.client.ip.prefix(Limits.refreshAddressBytes)
             tail.refreshedFrom = address == client?.ip ?? session.ip ? nil : address
         }
-        (tail.tokens, tail.replaced) = (tokens, [])
+        tail.tokens = tokens
         tail.seed = graceEndsAt > time ? KeptSeed(seed: refresh.seed, until: graceEndsAt) : nil
         let id = NewID(handle: session.handle, digest: refresh.nextID, sequence: session.sequence)
         return SessionLayout.reissued(session, as: id, at: time, login, client, tail)

@@ -202,7 +202,9 @@ extension StateMachine {
                     revoke.bound?.isExceeded(by: session) != true
                 else { continue }
             }
-            if let kept = keptDevice, session.mayUse(device: kept) { keptDevice = nil }
+            if let kept = keptDevice, !session.isChild, session.mayUse(device: kept) {
+                keptDevice = nil
+            }
             self.revoke(record, revoke.note, at: time)
         }
         var revoked = live.count { !isSession($0) }

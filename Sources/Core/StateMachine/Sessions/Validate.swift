@@ -119,8 +119,8 @@ extension StateMachine {
         // Only the first use after the end is logged.
         guard !tombstone.isReported else { return .answer }
         // A rotated id in its grace period is not misused, even if its successor has ended.
-        guard tombstone.isInGrace(at: time) else { return request.afterEnd }
-        return tombstone.isInGrace(at: now) ? .answer : .logTime
+        guard isExcused(tombstone, at: time) else { return request.afterEnd }
+        return isExcused(tombstone, at: now) ? .answer : .logTime
     }
 
     /// Checks a session's deadline. Then checks that the client has the address, user agent and

@@ -76,6 +76,7 @@ struct Report {
             ("policy", .text(session.policy.isEmpty ? "default" : session.policy)),
         ]
         if session.isAttached { rows.append(("attached", .number(1))) }
+        if let parent = session.parent { rows.append(("parent", .text(parent.rawValue))) }
         if !session.methods.isEmpty { rows.append(("amr", .text(session.methods))) }
         if let ip = session.lastIP { rows.append(("last-ip", .text(ip))) }
         if let place = session.lastPlace { rows.append(("last-place", .text(place))) }

@@ -74,6 +74,9 @@ struct SessionCreate: AsyncParsableCommand {
     @Option(help: "The id of a guest's session, or -. It ends, and passes on its fields.")
     var guest: TokenArgument?
 
+    @Option(help: "The id of a session with which this one ends, or -.")
+    var parent: TokenArgument?
+
     @Option(
         help: "A random text with which the same command gets the same session for ten minutes."
     )
@@ -93,6 +96,7 @@ struct SessionCreate: AsyncParsableCommand {
         (session.assurance, session.methods) = (login.aal, login.amr)
         (session.issuesRefreshToken, session.publicKey) = (refresh, key?.bytes)
         (session.guest, session.requestKey) = (try guest?.token(), requestKey)
+        session.parent = try parent?.token()
         for field in fields { session.fields[field.name] = Array(field.value.utf8) }
         try await options.run { client in
             let created = try await client.sessions.create(for: subject, session)

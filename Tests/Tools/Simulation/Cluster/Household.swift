@@ -57,10 +57,9 @@ final class Household {
         let options = device.map { " REFRESH DEVICE-ID \($0)" } ?? ""
         call("CREATE \(subject) MAX \(Self.limit) EVICT\(options)") { [self] reply in
             end { device != nil && $0.device == device && !$0.isUsed }
-            if sessions.count(where: { $0.parent == nil }) == Self.limit {
-                hasEvicted = !sessions.contains { device != nil && $0.device == device }
-                end { device != nil && $0.device == device }
-            }
+            let roots = sessions.filter { $0.parent == nil }
+            let devices = Set(roots.compactMap(\.device)).subtracting([device ?? -1])
+            hasEvicted = roots.count(where: { $0.device == nil }) + devices.count == Self.limit
             add(reply).device = device
         }
     }
@@ -140,7 +139,7 @@ final class Household {
                     $0.parent == nil && !listed.contains($0.handle)
                 }
                 expect(lost != nil, "exceeds its limit")
-                end { $0 === lost }
+                end { $0 === lost || $0.device != nil && $0.device == lost?.device }
                 hasEvicted = false
             }
             let expected = sessions.map(\.handle).sorted()

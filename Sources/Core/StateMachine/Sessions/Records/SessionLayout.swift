@@ -76,14 +76,12 @@ enum SessionLayout {
         sequence: UInt64,
         agent: AgentReference?,
         parent: SessionView? = nil,
-        replacing replaced: [SessionHandle]? = nil
+        loggedInAt: MachineTime? = nil,
+        rivals: [SessionHandle]? = nil
     ) -> SessionView {
         let lifetime = create.lifetime ?? policy.lifetime ?? Limits.defaultLifetime
         let end = policy.end(for: lifetime, from: now, created: now)
         let idle = policy.idle(for: create.idle)
-        // A child is no new login, unless it says so.
-        let isLogin = create.assurance > 0 || !create.methods.isEmpty
-        let loggedInAt = isLogin ? now : parent?.loggedInAt ?? now
         let head = ScratchWriter.with(capacity: create.encodedBytesMax) { writer in
             writer.write(RecordKind.session.rawValue)
             writer.write(create.assurance)
@@ -98,7 +96,7 @@ enum SessionLayout {
             writer.write(now.millisecondsSince1970)  // issuedAt
             for _ in rotations..<owner { writer.write(UInt8(0)) }
             writer.write(create.application.flags(with: agent != nil))
-            writer.write(loggedInAt.millisecondsSince1970)
+            writer.write((loggedInAt ?? now).millisecondsSince1970)
             writer.writeLengthPrefixed(create.subject)
             writer.writeLengthPrefixed(create.ip)
             if let agent {
@@ -120,8 +118,12 @@ enum SessionLayout {
             return [UInt8](writer.bytes)
         }
         guard create.level > .first else { return SessionView(payload: head) }
-        var tail = SessionTail(awaitsGuest: create.awaitsGuest, parent: parent?.handle)
-        tail.replaced = replaced ?? []
+        var tail = SessionTail(
+            awaitsGuest: create.awaitsGuest,
+            parent: parent?.handle,
+            device: parent?.loginDevice
+        )
+        tail.rivals = rivals ?? []
         if create.isBindable { tail.loginID = ShortDigest(create.digest) }
         if policy.hasPlaces { tail.places = create.place.map { .label($0[...]) } }
         tail.seed = create.seed.map {
@@ -135,7 +137,7 @@ enum SessionLayout {
                 previousID: ShortDigest(create.digest),
                 idEndsAt: now.advanced(by: policy.idLifetime(idle: idle == .zero ? nil : idle)),
                 previousIDEndsAt: now,
-                isUsed: replaced == nil,
+                isUsed: rivals == nil,
                 needsProof: create.needsProof
             )
         }

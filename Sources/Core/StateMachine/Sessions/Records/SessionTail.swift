@@ -9,7 +9,7 @@
 //      -2  children        count | handles
 //      -3  unused id       nothing
 //      -4  refreshed from  length-prefixed address
-//      -5  replaced        count | handles
+//      -5  rivals          count | handles
 //       7  login's id      digest 16; this and the next two from level 4 on
 //       6  device          digest 8 | status 1 | level 1
 //       5  places          all up to the next part: `PlacesPart`
@@ -39,8 +39,8 @@ struct SessionTail: Equatable {
     var isUnused = false
     /// The address of the last refresh, unless it is that of the login.
     var refreshedFrom: ArraySlice<UInt8>?
-    /// The device's sessions that end at this login's first use (`DeviceLogins.swift`).
-    var replaced: [SessionHandle] = []
+    /// The device's other sessions, if this or they are an unused login (`DeviceLogins.swift`).
+    var rivals: [SessionHandle] = []
     /// The id of a login that has asked for a binding. It can always log out (`Bind.swift`).
     var loginID: ShortDigest?
     var device: LoginDevice?
@@ -50,7 +50,7 @@ struct SessionTail: Equatable {
 
     /// The bits of both bytes.
     fileprivate enum Part: UInt16 {
-        case replaced = 0x8
+        case rivals = 0x8
         case refreshedFrom = 0x10
         case unused = 0x20
         case children = 0x40
@@ -108,6 +108,7 @@ extension SessionView {
     var isChild: Bool { has(.parent) }
     package var parent: SessionHandle? { isChild ? tail.parent : nil }
     var hasChildren: Bool { has(.children) }
+    var hasRivals: Bool { has(.rivals) }
     var isUnused: Bool { has(.unused) }
     var hasRefreshTokens: Bool { has(.tokens) }
 
@@ -193,7 +194,7 @@ extension SessionView {
             flags |= SessionTail.Part.refreshedFrom.rawValue
             writer.writeLengthPrefixed(address)
         }
-        write(tail.replaced, as: .replaced)
+        write(tail.rivals, as: .rivals)
         if let id = tail.loginID {
             flags |= SessionTail.Part.loginID.rawValue
             writer.write(id)
@@ -246,7 +247,7 @@ extension SessionView {
         if has(.refreshedFrom) {
             tail.refreshedFrom = try reader.readLengthPrefixed(limit: Limits.refreshAddressBytes)
         }
-        if has(.replaced) { tail.replaced = try reader.readHandles() }
+        if hasRivals { tail.rivals = try reader.readHandles() }
         if has(.loginID) { tail.loginID = try reader.readShortDigest() }
         if has(.device) { tail.device = try LoginDevice(from: &reader) }
         if has(.places) {
