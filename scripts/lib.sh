@@ -229,5 +229,7 @@ programs_of() {
     realpath "$tree"
 }
 
+RELEASED_COMMIT=df66765
+
 # released_programs: prints the directory with the programs of the last release.
-released_programs() { programs_of df66765 "${HOLDFAST_RELEASED_BIN:-}"; }
+released_programs() { programs_of "$RELEASED_COMMIT" "${HOLDFAST_RELEASED_BIN:-}"; }

@@ -1,6 +1,8 @@
 """Paths, the log, commands and waiting, for all stages."""
+import re
 import shlex
 import subprocess
+import textwrap
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -88,6 +90,12 @@ def spawn(*words: Word) -> subprocess.Popen[bytes]:
     """Starts a command whose output goes to the log. Ctrl-C does not reach it: its owner stops it."""
     log.command(words)
     return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log.file, stderr=log.file, start_new_session=True)
+
+
+def code(page: str, heading: str) -> list[str]:
+    """Returns the blocks of code in a section of a page in docs/operations."""
+    section = (ROOT / "docs/operations" / page).read_text().split(f"\n{heading}\n")[1].split("\n##")[0]
+    return [textwrap.dedent(block) for block in re.findall(r"(?<=\n\n)(?: {4,}\S.*\n)+", section)]
 
 
 def children(pid: int) -> list[int]:

@@ -4,40 +4,74 @@ import resource
 import shutil
 import time
 from contextlib import closing
+from pathlib import Path
 
 import engines
+import released
 from clients import add_application, http_status, resp
-from common import ROOT, Paths, Word, attempt, expect, run, wait_for
+from common import ROOT, Paths, Word, attempt, code, expect, run, wait_for
 from visitors import Visitors
 
 
 def check(paths: Paths) -> str:
-    return engines.boxed(paths, both)
+    return engines.boxed(paths, all_parts)
 
 
-def both(paths: Paths) -> str:
+def all_parts(paths: Paths) -> str:
+    # First, because the engine's start hides /opt, which may have the Swift runtime.
+    release = released.write(paths)
     engines.start_docker(paths)
-    visitors = three_nodes(paths)
+    visitors, upgraded = three_nodes(paths), upgrade(paths, release)
     development(paths)
-    return f"three nodes keep {visitors} over a lost node and a restore; the development file runs from a Windows clone"
+    return (
+        f"three nodes keep {visitors} over a lost node and a restore, and {upgraded} over an upgrade from "
+        f"{released.VERSION}; the development file runs from a Windows clone"
+    )
+
+
+class Project:
+    """A copy of cluster-configs/container."""
+
+    def __init__(self, configs: Path, folder: Path) -> None:
+        self.folder = shutil.copytree(configs / "container", folder)
+        # An engine cannot give its containers more open files than it has.
+        files = min(65536, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
+        limits = {"services": {name: {"ulimits": {"nofile": files}} for name in ("n1", "n2", "n3")}}
+        (folder / "compose.override.yaml").write_text(json.dumps(limits))
+
+    def compose(self, line: str, *more: Word) -> str:
+        return run("docker", "compose", *line.split(), *more, cwd=self.folder)
+
+    def exit_code(self, line: str) -> int:
+        return attempt("docker", "compose", *line.split(), cwd=self.folder).returncode
+
+    def tool(self, line: str) -> str:
+        return self.compose(f"exec -T n1 holdfast {line}")
+
+    def wait_for_proxy(self) -> None:
+        wait_for("the proxy", lambda: "6379" in self.compose("logs proxy"))
+
+    def wait_for_doctor(self) -> None:
+        wait_for("the doctor's consent", lambda: self.exit_code("exec -T n1 holdfast doctor") == 0)
+
+    def wait_for_backup(self) -> None:
+        now = time.time()
+        wait_for("the backup", lambda: json.loads(self.tool("verify /var/backups/holdfast --json"))["completeUntil"] > now)
+
+    def restore(self) -> None:
+        """Loses the volumes of two nodes, and restores all three."""
+        self.compose("stop n1 n2 n3")
+        self.compose("rm --force n1 n2")
+        run("docker", "volume", "rm", "holdfast_n1", "holdfast_n2")
+        self.compose("create n1 n2 n3")
+        self.compose("run --rm restore")
+        self.compose("up --wait n1 n2 n3 backup proxy")
+        self.wait_for_proxy()
 
 
 def three_nodes(paths: Paths) -> Visitors:
-    folder = shutil.copytree(engines.CONFIGS / "container", paths.work / "container")
-    # An engine cannot give its containers more open files than it has.
-    files = min(65536, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
-    limits = {"services": {name: {"ulimits": {"nofile": files}} for name in ("n1", "n2", "n3")}}
-    (folder / "compose.override.yaml").write_text(json.dumps(limits))
-
-    def compose(line: str, *more: Word) -> str:
-        return run("docker", "compose", *line.split(), *more, cwd=folder)
-
-    def tool(line: str) -> str:
-        return compose(f"exec -T n1 holdfast {line}")
-
-    def is_ready_for_production() -> bool:
-        return attempt("docker", "compose", "exec", "-T", "n1", "holdfast", "doctor", cwd=folder).returncode == 0
-
+    project = Project(engines.CONFIGS, paths.work / "container")
+    compose = project.compose
     compose("up --wait n1 n2 n3")
     application = add_application(lambda *words: compose("exec -T n1", *words), "localhost")
     for number in 1, 2, 3:
@@ -46,29 +80,65 @@ def three_nodes(paths: Paths) -> Visitors:
         expect(http_status("127.0.0.1", 7400 + number, "/livez") == 200, f"n{number} publishes no HTTP port")
     compose("up --wait backup proxy")
     visitors = Visitors(application.password)
-    wait_for("the proxy", lambda: "6379" in compose("logs proxy"))
+    project.wait_for_proxy()
     with visitors.load():
         compose("kill n2")
         visitors.expect_service()
         compose("up --wait n2")
-    wait_for("the doctor's consent", is_ready_for_production)
+    project.wait_for_doctor()
     compose("exec -T n1 sh -c", "holdfast backup - | holdfast verify -")
     visitors.visit(logins=0, logouts=10)
-    now = time.time()
-    wait_for("the backup", lambda: json.loads(tool("verify /var/backups/holdfast --json"))["completeUntil"] > now)
-    expect(attempt("docker", "compose", "run", "--rm", "restore", cwd=folder).returncode == 1, "a restore runs beside the nodes")
+    project.wait_for_backup()
+    expect(project.exit_code("run --rm restore") == 1, "a restore runs beside the nodes")
 
-    compose("stop n1 n2 n3")
-    compose("rm --force n1 n2")
-    run("docker", "volume", "rm", "holdfast_n1", "holdfast_n2")
-    compose("create n1 n2 n3")
-    compose("run --rm restore")
-    compose("up --wait n1 n2 n3 backup proxy")
-    wait_for("the proxy", lambda: "6379" in compose("logs proxy"))
+    project.restore()
     visitors.expect_state()
     application.expect_sessions("127.0.0.1")
-    wait_for("the doctor's consent", is_ready_for_production)
+    project.wait_for_doctor()
     compose("down --volumes")
+    return visitors
+
+
+def expect_image(paths: Paths, *services: str) -> None:
+    new = run("docker", "inspect", "--format", "{{.Id}}", f"holdfast:{paths.version}")
+    for name in services:
+        expect(run("docker", "inspect", "--format", "{{.Image}}", f"holdfast-{name}-1") == new, f"{name} has the earlier image")
+
+
+def upgrade(paths: Paths, release: Path) -> Visitors:
+    """Sets a cluster up with the file and the image of the last release, and runs the manual's commands for an upgrade."""
+    engines.build_image(release / "cluster-configs", released.VERSION, release / "dist")
+    project = Project(release / "cluster-configs", paths.work / "upgraded")
+    project.compose("up --wait n1 n2 n3 backup proxy")
+    visitors = Visitors(add_application(lambda *words: project.compose("exec -T n1", *words)).password)
+    project.tool("session-keys add --preset django")
+    project.wait_for_proxy()
+    visitors.visit(logins=20, logouts=10)
+    project.wait_for_doctor()
+
+    engines.build_image(engines.CONFIGS, paths.version, paths.dist)
+    shutil.copytree(engines.CONFIGS / "container", project.folder, dirs_exist_ok=True)
+    nodes, helpers = code("containers.md", "### Upgrade")
+    with visitors.load():
+        run("bash", "-ec", nodes, cwd=project.folder)
+    expect_image(paths, "n1", "n2", "n3")
+    run("bash", "-ec", helpers, cwd=project.folder)
+    expect_image(paths, "backup", "proxy")
+    expect("logouts" not in run("docker", "ps", "--all", "--format", "{{.Names}}"), "the service 'logouts' is still there")
+    project.tool("users remove logouts")
+    project.wait_for_proxy()
+    visitors.expect_state()
+    project.wait_for_doctor()
+
+    project.tool("upgrade finalize")
+    visitors.visit(logins=10, logouts=10)
+    visitors.expect_state()
+    project.wait_for_doctor()
+    # The volume still has the backup and the list of the release.
+    project.wait_for_backup()
+    project.restore()
+    visitors.expect_state()
+    project.compose("down --volumes")
     return visitors
 
 

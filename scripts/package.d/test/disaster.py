@@ -2,25 +2,18 @@
 import json
 import re
 import shutil
-import textwrap
 import time
 from contextlib import closing
 from pathlib import Path
 
 from clients import Application, entry
-from common import ROOT, Paths, expect, log, wait_for
+from common import Paths, code, expect, log, wait_for
 from machine import Machine, machines
 from service import addresses, start, wait_until_ready
 
 BACKUPS = "var/backups/holdfast"
 KEEP = 2
 LOGINS = 60
-
-
-def code(heading: str) -> list[str]:
-    """Returns the blocks of code in a section of the manual."""
-    section = (ROOT / "docs/operations/backup.md").read_text().split(f"\n## {heading}\n")[1].split("\n##")[0]
-    return [textwrap.dedent(block) for block in re.findall(r"(?<=\n\n)(?: {4,}\S.*\n)+", section)]
 
 
 def follow(machine: Machine, block: str) -> str:
@@ -72,7 +65,7 @@ def lose_disks(cluster: list[Machine]) -> None:
 
 
 def recover(cluster: list[Machine], vault: Machine, keys: Path) -> None:
-    _, restore = code("Restore")
+    _, restore = code("backup.md", "## Restore")
     for machine in cluster:
         shutil.copytree(vault.tree / BACKUPS, machine.tree / "root/holdfast")
         machine.upload(keys)

@@ -77,7 +77,11 @@ def start_docker(paths: Paths) -> None:
     spawn("dockerd", "--log-level", "error", "--config-file", config / "daemon.json", "--data-root", paths.work / "docker")
     wait_for("Docker", lambda: attempt("docker", "version").returncode == 0)
     import_tree(trees.container_base(paths), "debian:12-slim", f"ENV PATH={PATH}")
-    run("docker", "build", "-f", CONFIGS / "container/Dockerfile", "-t", f"holdfast:{paths.version}", paths.dist, seconds=900)
+    build_image(CONFIGS, paths.version, paths.dist)
+
+
+def build_image(configs: Path, version: str, dist: Path) -> None:
+    run("docker", "build", "-f", configs / "container/Dockerfile", "-t", f"holdfast:{version}", dist, seconds=900)
 
 
 def import_tree(tree: Path, name: str, change: str) -> None:

@@ -17,6 +17,7 @@ import kubernetes
 import manifests
 import proxy
 import service
+import upgrade
 from common import ROOT, Failed, Paths, log, run
 
 
@@ -32,7 +33,7 @@ STAGES: dict[str, Callable[[Paths], str]] = {
     "invitations": invitations.check,
     "service": service.operate,
     "proxy": proxy.check,
-    "upgrade": service.upgrade,
+    "upgrade": upgrade.check,
     "reinstall": service.reinstall,
     "disaster": disaster.check,
     "manifests": manifests.validate,

@@ -1,21 +1,20 @@
-"""Three machines with the package, under a real systemd: operation, an upgrade under load, removal."""
+"""Three machines with the package, under a real systemd: operation and removal."""
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 from clients import Application, add_application
-from common import Paths, expect, run, wait_for
+from common import Paths, expect, wait_for
 from machine import Machine, machines
 
 CONFIGURATION = "etc/holdfast/holdfast.yaml"
 
 
 @contextmanager
-def installed(paths: Paths, package: Path) -> Iterator[list[Machine]]:
+def installed(paths: Paths) -> Iterator[list[Machine]]:
     with machines(paths, "alpha", "beta", "gamma") as cluster:
         for machine in cluster:
-            machine.install(package)
+            machine.install(paths.package)
             expect(machine.unit("ActiveState") == "inactive", "the installation started the service")
         yield cluster
 
@@ -50,7 +49,7 @@ def check_restore_by_root(machine: Machine) -> None:
 
 
 def operate(paths: Paths) -> str:
-    with installed(paths, paths.package) as cluster:
+    with installed(paths) as cluster:
         first, second, third = cluster
         check_start_without_configuration(first)
         # On this machine a forbidden system call kills the node instead of failing unseen, and the watchdog is impatient.
@@ -120,43 +119,8 @@ def check_restart(machine: Machine, signal: str) -> None:
     wait_for(f"a restart after SIG{signal}", lambda: machine.unit("MainPID") != pid and machine.unit("SubState") == "running")
 
 
-def with_lower_version(paths: Paths) -> Path:
-    """Returns the same package with a lower version, from which apt can upgrade."""
-    tree, package = paths.work / "previous", paths.work / "holdfast_previous.deb"
-    run("dpkg-deb", "--raw-extract", paths.package, tree)
-    run("sed", "-i", "s/^Version: .*/&~previous/", tree / "DEBIAN/control")
-    run("dpkg-deb", "-Znone", "--build", tree, package)
-    return package
-
-
-def upgrade(paths: Paths) -> str:
-    with installed(paths, with_lower_version(paths)) as cluster:
-        application = start(cluster)
-
-        def program(machine: Machine) -> str:
-            return machine.run("readlink", f"/proc/{machine.unit('MainPID')}/exe")
-
-        with application.load(addresses(cluster)):
-            # As unattended upgrades would: on all machines, and without asking the cluster.
-            for machine in cluster:
-                expect("can-stop" in machine.install(paths.package), "the upgrade does not say that a restart is due")
-                expect(program(machine).endswith("(deleted)"), "the upgrade restarted the node")
-            for number, machine in enumerate(cluster, 1):
-                can_stop = ("holdfast", "can-stop", f"n{number}")
-                wait_for("can-stop", lambda machine=machine, command=can_stop: machine.attempt(*command).returncode == 0)
-                machine.run("systemctl", "restart", "holdfast")
-                expect(program(machine) == "/usr/bin/holdfastd", "the node does not run the new program")
-                expect("Failed with result" not in machine.journal(), "the node did not stop cleanly")
-                application.wait_for_logins()
-            wait_until_ready(cluster)
-        cluster[0].run("holdfast", "upgrade", "finalize")
-        for address in addresses(cluster):
-            application.expect_sessions(address)
-    return f"all {len(application.sessions)} logins that were acknowledged during the upgrade are valid"
-
-
 def reinstall(paths: Paths) -> str:
-    with installed(paths, paths.package) as cluster:
+    with installed(paths) as cluster:
         application = start(cluster)
         with application.load(addresses(cluster)):
             pass
