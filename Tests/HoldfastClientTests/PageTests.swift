@@ -81,7 +81,7 @@ struct PageTests {
     @Test("rotating a token, and listing devices")
     func devices() async throws {
         let session = try await client.sessions.create(for: "user-17")
-        let login = try await client.sessions.rotate(session.token, grace: .zero, assurance: 2)
+        let login = try await client.sessions.rotate(session.token, assurance: 2)
         if case .rotated(let new) = login { print("the cookie is now \(new.token.rawValue)") }
         for device in try await client.sessions.sessions(of: "user-17") {
             print(device.handle, device.device, device.agent)

@@ -127,7 +127,8 @@ extension RequestReader {
                     1...Int64(RequestBounds.listedFieldsMax) ~= count, option.hasValues(Int(count))
                 else {
                     throw ErrorReply(
-                        "ERR FIELDS takes a count of 1 to \(RequestBounds.listedFieldsMax), then the names"
+                        "ERR FIELDS takes a count of 1 to \(RequestBounds.listedFieldsMax), "
+                            + "and then the names"
                     )
                 }
                 let first = try option.value(count: Int(count))

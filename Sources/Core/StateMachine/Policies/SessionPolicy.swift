@@ -38,8 +38,8 @@ package struct SessionPolicy: Equatable, Sendable {
     package var touchSeconds: UInt16 = 0
 
     /// The action when a rotated id or an old refresh token is used: either somebody copied it, or
-    /// its holder never received the new one.
-    /// Each logs an event. The store cannot tell which client is legitimate, so it can only end both.
+    /// its holder never received the new one. Each logs an event. The store cannot tell which
+    /// client is legitimate, so it can only end the session for both.
     package enum Reuse: UInt8, Sendable {
         /// A refresh token ends the session (RFC 9700 4.14.2). An old tab may present an old id.
         case tokens = 0

@@ -1,5 +1,5 @@
 // One subject with browsers, phones and child sessions. After each request, its list must be what
-// the rules for parents, devices and limits leave. After an unknown outcome it begins a new subject.
+// the rules for parents, devices and limits leave. An unknown outcome begins a new subject.
 
 import HoldfastWire
 

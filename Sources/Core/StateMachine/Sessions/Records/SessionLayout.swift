@@ -68,7 +68,8 @@ enum SessionLayout {
     static let tombstoneOwner = 58
     static let note = 59
 
-    /// Encodes a new session under `policy`. `create.lifetime` must not be zero.
+    /// Encodes a new session under `policy`. `create.lifetime` must not be zero. `rivals` is `nil`
+    /// unless the login replaces its device's sessions.
     static func session(
         of create: CreateSession,
         under policy: SessionPolicy,
@@ -81,7 +82,6 @@ enum SessionLayout {
     ) -> SessionView {
         let lifetime = create.lifetime ?? policy.lifetime ?? Limits.defaultLifetime
         let end = policy.end(for: lifetime, from: now, created: now)
-        let idle = policy.idle(for: create.idle)
         let head = ScratchWriter.with(capacity: create.encodedBytesMax) { writer in
             writer.write(RecordKind.session.rawValue)
             writer.write(create.assurance)
@@ -118,12 +118,22 @@ enum SessionLayout {
             return [UInt8](writer.bytes)
         }
         guard create.level > .first else { return SessionView(payload: head) }
-        var tail = SessionTail(
-            awaitsGuest: create.awaitsGuest,
-            parent: parent?.handle,
-            device: parent?.loginDevice
-        )
-        tail.rivals = rivals ?? []
+        var tail = tail(of: create, under: policy, at: now)
+        (tail.parent, tail.device) = (parent?.handle, parent?.loginDevice)
+        if let rivals {
+            tail.rivals = rivals
+            tail.tokens?.isUsed = false
+        }
+        return SessionView(head[...], endingIn: tail)
+    }
+
+    private static func tail(
+        of create: CreateSession,
+        under policy: SessionPolicy,
+        at now: MachineTime
+    ) -> SessionTail {
+        let idle = policy.idle(for: create.idle)
+        var tail = SessionTail(awaitsGuest: create.awaitsGuest)
         if create.isBindable { tail.loginID = ShortDigest(create.digest) }
         if policy.hasPlaces { tail.places = create.place.map { .label($0[...]) } }
         tail.seed = create.seed.map {
@@ -137,11 +147,10 @@ enum SessionLayout {
                 previousID: ShortDigest(create.digest),
                 idEndsAt: now.advanced(by: policy.idLifetime(idle: idle == .zero ? nil : idle)),
                 previousIDEndsAt: now,
-                isUsed: rivals == nil,
                 needsProof: create.needsProof
             )
         }
-        return SessionView(head[...], endingIn: tail)
+        return tail
     }
 
     /// Encodes `session` with its fields replaced.
