@@ -39,4 +39,24 @@ struct BacklogTests {
         machine.setPinned(false)
         #expect(machine.keyspace.records.pinned.bytes == 0)
     }
+
+    @Test("a pass of relocation leaves no bucket of an index in its old memory")
+    func buckets() {
+        var machine = StateMachine(seed: HashSeed(low: 1, high: 2), level: .latest)
+        for number in 0..<1_000 { _ = machine.apply(redis("SADD", "s\(number % 3)", "\(number)")) }
+        for number in 0..<1_000 { _ = machine.apply(store("k\(number)", "v")) }
+        func pass(_ machine: inout StateMachine) -> Set<UnsafeRawPointer?> {
+            var seen: Set<UnsafeRawPointer?> = []
+            for start in stride(from: 0, to: machine.keyspace.records.slots, by: 64) {
+                _ = machine.relocate(start..<start + 64) { seen.insert($0.baseAddress).inserted }
+            }
+            return seen
+        }
+        // The original keeps the old memory, so no copy can have one of its addresses.
+        var moved = machine
+        let old = pass(&moved)
+        #expect(old.count >= machine.keyspace.records.count + 2 * 1_000 / 16)
+        #expect(pass(&moved).isDisjoint(with: pass(&machine).intersection(old)))
+        #expect(moved.checkInvariants() == [] && moved.digest == machine.digest)
+    }
 }

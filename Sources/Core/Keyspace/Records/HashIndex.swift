@@ -58,6 +58,25 @@ package struct HashIndex: Sendable {
         if buckets.count > 1, count < buckets.count * Self.loadToMerge { merge() }
     }
 
+    /// Copies the chosen buckets to new memory, and returns their size. They share the allocator's
+    /// slabs with the records, and would keep every slab that the records have left.
+    package mutating func relocate(
+        _ range: Range<Int>,
+        where isChosen: (UnsafeRawBufferPointer) -> Bool
+    ) -> Int {
+        var bytes = 0
+        for number in range.clamped(to: 0..<buckets.count) {
+            let old = buckets[number]
+            guard old.capacity > 0, old.withUnsafeBytes(isChosen) else { continue }
+            var copy: [Entry] = []
+            copy.reserveCapacity(old.capacity)
+            old.withUnsafeBufferPointer { copy.append(contentsOf: $0) }
+            buckets[number] = copy
+            bytes += old.capacity * MemoryLayout<Entry>.stride
+        }
+        return bytes
+    }
+
     /// Returns all entries of bucket `number`, for checks and statistics.
     package func bucket(_ number: Int) -> [Entry] { buckets[number] }
 

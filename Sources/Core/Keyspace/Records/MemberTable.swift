@@ -14,6 +14,9 @@ struct MemberTable: Sendable {
     private var lists = DeferringArray<Members>()
     private var free = PagedArray<RecordID>()
 
+    /// Where `relocate` continues.
+    private var moving = (position: 0, bucket: 0)
+
     private static let empty = Members()
 
     /// The number of owners.
@@ -37,6 +40,25 @@ struct MemberTable: Sendable {
 
     /// See `DeferringArray.settle`.
     mutating func settle(steps limit: Int) -> Int { lists.settle(steps: limit) }
+
+    /// Relocates the next buckets of all indexes in turn; see `HashIndex.relocate`. There are fewer
+    /// buckets than records, so a pass over the records covers them all.
+    mutating func relocate(_ range: Range<Int>, where isChosen: (UnsafeRawBufferPointer) -> Bool)
+        -> Int
+    {
+        var (left, bytes) = (range.count, positions.relocate(range, where: isChosen))
+        while left > 0, lists.count > 0 {
+            let bucketCount = lists[moving.position].index.bucketCount
+            let end = min(bucketCount, moving.bucket + left)
+            let next = min(moving.bucket, end)..<end
+            bytes += lists[moving.position].index.relocate(next, where: isChosen)
+            left -= max(1, next.count)
+            moving =
+                end < bucketCount
+                ? (moving.position, end) : ((moving.position + 1) % lists.count, 0)
+        }
+        return bytes
+    }
 
     mutating func remove(_ owner: RecordID) {
         guard let position = position(of: owner) else { return }

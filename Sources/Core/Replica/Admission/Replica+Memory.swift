@@ -35,7 +35,7 @@ extension Replica {
             || currentEntry?.waitsForRoom == true
     }
 
-    /// See `RecordTable.relocate`.
+    /// See `Keyspace.relocate`.
     package mutating func relocate(
         _ range: Range<Int>,
         where isChosen: (UnsafeRawBufferPointer) -> Bool

@@ -50,12 +50,14 @@ extension StateMachine {
         records.pinned = PinnedRecords(slots: isPinned ? records.slots : 0)
     }
 
-    /// See `RecordTable.relocate`.
+    /// See `Keyspace.relocate`.
     package mutating func relocate(
         _ range: Range<Int>,
         where isChosen: (UnsafeRawBufferPointer) -> Bool
     ) -> Int {
-        records.relocate(range, where: isChosen)
+        keyspace.relocate(range, where: isChosen) + sessions.relocate(range, where: isChosen)
+            + subjects.index.relocate(range, where: isChosen)
+            + deviceIndex.relocate(range, where: isChosen)
     }
 
     /// What a node still needs while it loads a snapshot. No request may be served from it.

@@ -31,7 +31,7 @@ struct SubjectIndex: Sendable {
     }
 
     /// Maps a subject's hash to its position in `lists`, which is stored in `Entry.record`.
-    private var index = HashIndex()
+    var index = HashIndex()
     private var lists = PagedArray<List>()
     /// The unused positions in `lists`.
     private var free = PagedArray<RecordID>()
