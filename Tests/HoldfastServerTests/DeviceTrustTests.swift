@@ -24,7 +24,8 @@ struct DeviceTrustTests {
     @Test(
         "only a logout from elsewhere withdraws a level, and the device stays known",
         arguments: [
-            ("REVOKE <id>", [2, 2]), ("REVOKE <handle>", [1, 2]), ("REVOKEALL alice", [1, 1]),
+            ("REVOKE <id>", [2, 2]), ("REVOKE <handle> HANDLE", [1, 2]),
+            ("REVOKEALL alice", [1, 1]),
             ("REVOKEALL alice EXCEPT <handle>", [2, 1]),
         ] as [(String, [UInt64?])]
     )
@@ -50,7 +51,9 @@ struct DeviceTrustTests {
     func unknownDevice(isAll: Bool) {
         let kept = logIn("laptop", 2).text("handle") ?? ""
         let other = site.field("handle", of: "SESSION CREATE alice")
-        site.send(isAll ? "SESSION REVOKEALL alice EXCEPT \(kept)" : "SESSION REVOKE \(other)")
+        site.send(
+            isAll ? "SESSION REVOKEALL alice EXCEPT \(kept)" : "SESSION REVOKE \(other) HANDLE"
+        )
         #expect(levels("laptop") == [1])
     }
 

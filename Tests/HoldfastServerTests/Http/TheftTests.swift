@@ -126,7 +126,7 @@ struct TheftTests {
         site.wait(1)
         let rotated = site.field("id", of: "SESSION ROTATE \(id)")
         #expect(use(rotated, "") == ["two-places"])
-        let raised = site.field("id", of: "SESSION ROTATE \(rotated) AAL 2")
+        let raised = site.field("id", of: "SESSION ROTATE \(rotated) AAL 2 GRACE 30")
         #expect(use(raised, home) + use(rotated, "") == ["", "two-places"])
         #expect(use(raised, away) == ["moved"])
         let abroad = site.field("id", of: "SESSION ROTATE \(raised) IP 203.0.113.1 AGENT a")

@@ -45,18 +45,22 @@ struct BacklogTests {
         var machine = StateMachine(seed: HashSeed(low: 1, high: 2), level: .latest)
         for number in 0..<1_000 { _ = machine.apply(redis("SADD", "s\(number % 3)", "\(number)")) }
         for number in 0..<1_000 { _ = machine.apply(store("k\(number)", "v")) }
-        func pass(_ machine: inout StateMachine) -> Set<UnsafeRawPointer?> {
+        func pass(_ machine: inout StateMachine, moves: Bool = false) -> Set<UnsafeRawPointer?> {
             var seen: Set<UnsafeRawPointer?> = []
             for start in stride(from: 0, to: machine.keyspace.records.slots, by: 64) {
-                _ = machine.relocate(start..<start + 64) { seen.insert($0.baseAddress).inserted }
+                _ = machine.relocate(start..<start + 64) {
+                    seen.insert($0.baseAddress)
+                    return moves
+                }
             }
             return seen
         }
         // The original keeps the old memory, so no copy can have one of its addresses.
         var moved = machine
-        let old = pass(&moved)
+        _ = pass(&moved, moves: true)
+        let (old, new) = (pass(&machine), pass(&moved))
         #expect(old.count >= machine.keyspace.records.count + 2 * 1_000 / 16)
-        #expect(pass(&moved).isDisjoint(with: pass(&machine).intersection(old)))
+        #expect(old.intersection(new).count == 0)
         #expect(moved.checkInvariants() == [] && moved.digest == machine.digest)
     }
 }
