@@ -73,11 +73,11 @@ class Browser:
         self.wait(parts, lambda: all(part in self.text() for part in parts))
 
     def click(self, selector: str) -> None:
-        """Clicks a visible element, and agrees to its question."""
+        """Clicks an element once it is visible and enabled, and agrees to its question."""
         script = f"""{{
             window.confirm = () => true;
             const target = document.querySelector({json.dumps(selector)});
-            target.checkVisibility() && (target.click(), true);
+            target.checkVisibility() && !target.disabled && (target.click(), true);
         }}"""
         self.wait(selector, lambda: self.value(script))
 
