@@ -92,6 +92,9 @@ def year(cluster: Any, _: pathlib.Path) -> str:
 
 
 def schemathesis(_: Any, work: pathlib.Path) -> str:
+    # Its own list of refusals lacks 413, which an invalid body above the size limit gets.
+    refusals = [400, 401, 403, 404, 405, 406, 409, 413, 415, 422, 428, 429, "5xx"]
+    (work / "schemathesis.toml").write_text(f"[checks.negative_data_rejection]\nexpected-statuses = {refusals}\n")
     command = ["schemathesis", "run", f"{URL}/v1/openapi.json", "--checks", "all", "--auth", f"{USER}:{PASSWORD}"]
     done = subprocess.run(command, cwd=work, capture_output=True, text=True, timeout=1800, check=False)
     expect(done.returncode == 0, done.stdout + done.stderr)
