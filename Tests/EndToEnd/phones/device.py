@@ -123,9 +123,10 @@ class App(subprocess.Popen[str]):
             if verb == "done":
                 return text
             print(self.device.answer(verb, text), file=self.stdin, flush=True)
-        raise AssertionError("a process of the phone has ended")
+        raise AssertionError(f"a process of the phone has ended with {self.wait(TIMEOUT)}")
 
     def attempt(self, action: str) -> str:
+        assert self.poll() is None, f"a process of the phone has ended with {self.returncode}"
         print(action, file=self.stdin, flush=True)
         return self.serve()
 

@@ -49,6 +49,21 @@ struct SafeDefaultTests {
         #expect(machine.isConsistent)
     }
 
+    @Test("an opt-out is logged as the default until the previous release need not read it")
+    func lowered() {
+        var policy = SessionPolicy.builtIn
+        policy.reuse = .report
+        let requester = Requester(user: bytes("ops"), address: [])
+        let plain = Command.setPolicy(policy)
+        for original in [plain, .audited(plain, by: requester)] {
+            var command = original
+            command.lower(to: .latest)
+            #expect(command == original && command.level == .latest)
+            command.lower(to: .floor)
+            #expect(command.withoutAuditWrapper == .setPolicy(.builtIn) && command.level == .floor)
+        }
+    }
+
     @Test("the event of a theft has both parties, until the subject is forgotten")
     func incident() {
         var machine = StateMachine.latest

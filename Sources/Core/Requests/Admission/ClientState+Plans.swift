@@ -239,10 +239,9 @@ extension ClientState {
     /// Adds the requester to a part of `request` if it is a change that is recorded as an event.
     /// Only the client's node knows the requester; group 0 records both together.
     private func withRequester(_ part: KeyedOperation, _ request: RequestFrame) -> KeyedOperation {
-        guard case .write(var change, let reply) = part.action, change.isAdministrative,
+        guard case .write(let change, let reply) = part.action, change.isAdministrative,
             node.group(ofSlot: part.slot).rawValue == 0
         else { return part }
-        change.lower(to: node.level)
         var part = part
         // Record the settings of a policy: the arguments between `HOLDFAST POLICY SET name` and
         // `SLOT n`. The arguments of other changes are omitted: they either contain password

@@ -124,9 +124,15 @@ extension Command {
     package mutating func lower(to level: ClusterLevel) {
         guard level < .latest else { return }
         databases = .all
-        guard case .setPolicy(var policy) = self, policy.reuse == .report else { return }
+        guard case .setPolicy(var policy) = withoutAuditWrapper, policy.reuse == .report else {
+            return
+        }
         policy.reuse = .tokens
-        self = .setPolicy(policy)
+        if case .audited(_, let requester) = self {
+            self = .audited(.setPolicy(policy), by: requester)
+        } else {
+            self = .setPolicy(policy)
+        }
     }
 }
 
