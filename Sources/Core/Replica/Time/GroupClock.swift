@@ -78,6 +78,8 @@ struct GroupClock: Sendable {
             own.term < new.term
             ? (new.earliest, highest) : (max(own.earliest, new.earliest), own.latest)
         switch sender {
+        // A leader that has just found a gap in its uptime knows less than its followers.
+        case .leader where new.latest - new.earliest >= gapMilliseconds: break
         case .leader:
             let mayBeOld = now.milliseconds(since: silenceEnd) < Self.silenceMilliseconds
             (earliest, latest) = (new.earliest, mayBeOld ? highest : new.latest)
