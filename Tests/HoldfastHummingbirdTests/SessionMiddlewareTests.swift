@@ -240,6 +240,7 @@ struct SessionMiddlewareTests {
         store.advance(by: .seconds(61))
         let new = try cookie(try await ask("nowhere", cookie: old))
         #expect(new != old)
+        #expect(try cookie(try await ask("who", cookie: old)) == new, "another tab gets the same")
         store.advance(by: .seconds(601))
         #expect(try cookie(try await ask("who", cookie: old)) == new, "a lost cookie is sent again")
         #expect(try await ask("who", cookie: new).status == .ok)

@@ -85,6 +85,7 @@ class Run:
         cluster = Cluster(self.folder, options.programs, count, options.seed, options.seconds, wanted, spare)
         if hasattr(self.story, "prepare"):
             self.story.prepare(cluster)
+        Phone.expect_upgrade(any(node.programs != options.programs for node in cluster.nodes))
         with cluster, Library(cluster) as library:
             cluster.library = library
             cluster.wait(lambda: set_policies(cluster.members[0].host, CLUSTER_PORT), "no policy can be set")

@@ -2,10 +2,11 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import threading
 from typing import Any
 
-from resp import Connection, fields
+from resp import Connection
 from workloads import Client, Shared
 
 # Tests/Tools/check-history has the same. Every other phone's session ends after a theft.
@@ -19,20 +20,18 @@ def set_policies(host: str, port: int) -> bool:
         for reuse in ("END", "REPORT"):
             rules = ("REFRESH", ID_SECONDS, "GRACE", GRACE_SECONDS, "REUSE", reuse)
             connection.ask("HOLDFAST", "POLICY", "SET", f"phones-{reuse}", *rules)
-        listed = connection.ask("HOLDFAST", "POLICY", "LIST")
-        Phone.can_outlive_theft = any(fields(policy).get("token-reuse") == "report" for policy in listed)
         return True
     return False
 
 
 class Phone(Shared):
-    # Not in a cluster that begins below format 7: its REPORT becomes END at the rise, a moment that no client knows.
-    can_outlive_theft = True
+    @classmethod
+    def expect_upgrade(cls, is_upgraded: bool) -> None:
+        """REPORT becomes END at the rise to format 7, a moment that no client knows. So an upgrade has only even phones."""
+        cls.numbers = itertools.count(2, 2) if is_upgraded else Shared.numbers
 
     def __init__(self) -> None:
         super().__init__()
-        while self.number % 2 and not self.can_outlive_theft:
-            super().__init__()
         # The ids and refresh tokens that replies have revealed, oldest first.
         self.pairs: list[tuple[str, str]] = []
         self.revealing = threading.Lock()

@@ -124,14 +124,14 @@ extension Command {
     package mutating func lower(to level: ClusterLevel) {
         guard level < .latest else { return }
         databases = .all
-        guard case .setPolicy(var policy) = withoutAuditWrapper, policy.reuse == .report else {
-            return
-        }
-        policy.reuse = .tokens
-        if case .audited(_, let requester) = self {
-            self = .audited(.setPolicy(policy), by: requester)
-        } else {
+        switch self {
+        case .audited(var command, let requester):
+            command.lower(to: level)
+            self = .audited(command, by: requester)
+        case .setPolicy(var policy) where policy.reuse == .report:
+            policy.reuse = .tokens
             self = .setPolicy(policy)
+        default: break
         }
     }
 }
