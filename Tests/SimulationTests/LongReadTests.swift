@@ -64,6 +64,7 @@ struct LongReadTests {
             target: ReplyTarget(reactor: 1, connection: 1, sequence: 0),
             elsewhere: .forward,
             ticksWaited: 0,
+            hasMissedLeader: false,
             predecessor: nil
         )
         let group = node.groups[0]

@@ -91,6 +91,20 @@ struct BusyLeaderTests {
         #expect(try bench.written().hasPrefix(error))
     }
 
+    @Test("a request that has looked for a leader does not blame the load at its last attempt")
+    func lastAttempt() throws {
+        bench.receive("SET a 1\r\n")
+        bench.connection.dispatcher.forwarded(bench.target(0), .notDone)
+        bench.reactor.view.ticks = parking
+        bench.connection.dispatcher.tick()
+        let request = try #require(bench.submitted.last)
+        try #require(request.ticksWaited == parking)
+        let group = bench.reactor.core[request.group]
+        group.requests.lastLedTick = parking
+        bench.reactor.core.fail(request, with: .noLeader, group)
+        #expect(try bench.written().hasPrefix("-UNAVAILABLE no leader"))
+    }
+
     @Test(
         "a short gap between leaders is not blamed for a long wait in queues",
         arguments: [
@@ -103,7 +117,7 @@ struct BusyLeaderTests {
         var request = try #require(bench.submitted.first)
         let group = bench.reactor.core[request.group]
         bench.reactor.view.ticks = parking + 1
-        request.ticksWaited = hasWaited ? parking : 0
+        (request.ticksWaited, request.hasMissedLeader) = (hasWaited ? parking : 0, false)
         group.requests.lastLedTick = wasLedRecently ? parking : 0
         bench.reactor.core.fail(request, with: .noLeader, group)
         #expect(try bench.written().hasPrefix(error))

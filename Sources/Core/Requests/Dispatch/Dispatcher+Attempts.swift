@@ -53,6 +53,7 @@ extension Dispatcher {
             target: step.target,
             elsewhere: elsewhere(step),
             ticksWaited: node.ticks - step.tick,
+            hasMissedLeader: missedLeaderTick >= step.tick,
             predecessor: predecessor(of: step, in: request)?.state
         )
     }

@@ -14,6 +14,8 @@ package struct GroupRequest: Sendable {
     package let elsewhere: Route.Elsewhere
     /// Ticks since the request arrived. They count against the timeout for finding a leader.
     package var ticksWaited: Int
+    /// Whether it has spent some of that time without a leader, and not only in queues.
+    var hasMissedLeader: Bool
     /// Where the client's previous write to this slot is, if that has no reply yet.
     let predecessor: RequestStep.State?
     /// Whether a quorum has confirmed a barrier for this validation, while it was a lookup.

@@ -253,8 +253,7 @@ package final class GroupRequests {
                 return FinishedLookup(client: client, request: request, finding: finding)
             }
             var step = dispatcher.convert(lookup, of: request)
-            // It has waited in the replica, and not in queues.
-            if case .noLeader = batch.answer { step.ticksWaited = 0 }
+            if case .noLeader = batch.answer { step.hasMissedLeader = true }
             if case .readable(nil) = batch.answer { step.hasPassedBarrier = true }
             answers.append(
                 Pending(
@@ -391,7 +390,8 @@ package final class GroupRequests {
     /// Whether a request used up its time behind other requests, while its group had a leader. Such
     /// a request fails at the shortest gap, such as a leadership transfer, which is not the cause.
     private func hasTimedOutInQueues(_ request: GroupRequest) -> Bool {
-        guard request.ticksWaited >= node.parkingTicks, let lastLedTick else { return false }
+        guard !request.hasMissedLeader, request.ticksWaited >= node.parkingTicks, let lastLedTick
+        else { return false }
         return node.ticks - lastLedTick < node.parkingTicks / 2
     }
 }
