@@ -115,11 +115,15 @@ final class BackupDirectoryTests {
         return .entries(GroupID(0), after: LogIndex(index - 1), last: last, sealed: [1, 2, 3, 4])
     }
 
-    /// Writes a part of the log with one entry, and a report from the noon of day 1.
+    /// Writes a part of the log with one entry and a report, by default from the noon of day 1.
     @discardableResult
-    private func log(_ number: Int, of id: ClusterID? = nil, silentAt: UInt64? = nil) throws
-        -> String
-    {
+    private func log(
+        _ number: Int,
+        of id: ClusterID? = nil,
+        completeUntil: UInt64 = 43_200_000,
+        silentAt: UInt64? = nil,
+        isCopy: Bool = false
+    ) throws -> String {
         let file = directory(day: 1, of: id).path(ofLog: number)
         let start = LogPosition(
             term: Term(number == 1 ? 0 : 1),
@@ -127,7 +131,10 @@ final class BackupDirectoryTests {
         )
         let writer = try BackupLogWriter(path: file, at: [start])
         try writer.append(entry(UInt64(number)))
-        try writer.append(.progress(.init(completeUntil: 43_200_000, silentAt: silentAt)))
+        let birth = isCopy ? 1 : writer.birth
+        try writer.append(
+            .progress(.init(completeUntil: completeUntil, silentAt: silentAt, birth: birth))
+        )
         return file
     }
 
@@ -167,9 +174,9 @@ final class BackupDirectoryTests {
     }
 
     @Test(
-        "sessions are kept unasked only if the follower saw the cluster stop, and not long ago",
+        "sessions are kept unasked only if the follower saw the cluster stop, and still runs",
         arguments: [
-            (nil, 1, false), (1, 901, true), (1, 902, false), (86_000, 86_400, true),
+            (nil, 1, false), (1, 6, true), (1, 7, false), (86_400, 86_400, true),
             (86_401, 86_401, false),
         ] as [(UInt64?, Int64, Bool)]
     )
@@ -177,6 +184,20 @@ final class BackupDirectoryTests {
         try backup(day: 1)
         try log(1, silentAt: silentUntil.map { (43_200 + $0) * 1_000 })
         let now = try #require(CreationTime(unixSeconds: 43_200 + seconds))
+        #expect(try (open().doubt(at: now) == nil) == isKept)
+    }
+
+    @Test(
+        "a copy keeps them only if the follower ran when it was made, and not for long",
+        .enabled(if: FileStatus.birth(of: "/tmp") != 0, "needs a file system with birth times"),
+        arguments: [(0, 900, true), (0, 901, false), (7, 8, false)] as [(Int64, Int64, Bool)]
+    )
+    func copy(madeAfter delay: Int64, restoredAfter seconds: Int64, isKept: Bool) throws {
+        try backup(day: 1)
+        let report = CreationTime.now.unixSeconds - delay
+        let time = UInt64(report) * 1_000
+        try log(1, completeUntil: time, silentAt: time, isCopy: true)
+        let now = try #require(CreationTime(unixSeconds: report + seconds))
         #expect(try (open().doubt(at: now) == nil) == isKept)
     }
 }

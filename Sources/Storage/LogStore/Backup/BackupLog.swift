@@ -2,10 +2,11 @@
 // with one record.
 //
 //     entries    1 | group u16 | index before the first | last term | last index | `BackupSeal`
-//     progress   2 | complete until | silent at, or 0        in milliseconds since 1970
+//     progress   2 | complete until | silent at, or 0 | the file's birth time, or 0
 //
-// Numbers are varints. A record without entries says where its group stands. Each file begins with
-// one for every group, so that a missing or shortened file shows as a gap.
+// Numbers are varints, and times are milliseconds since 1970. A record without entries says where
+// its group stands. Each file begins with one for every group, so that a missing or shortened file
+// shows as a gap.
 
 import Bytes
 package import RaftCore
@@ -16,9 +17,11 @@ package struct BackupProgress: Equatable, Sendable {
     package var completeUntil: UInt64
     /// Set if the cluster has not answered from then until this time.
     package var silentAt: UInt64?
+    /// When the file was created. A copy of it has another time.
+    var birth: UInt64
 
-    package init(completeUntil: UInt64, silentAt: UInt64?) {
-        (self.completeUntil, self.silentAt) = (completeUntil, silentAt)
+    package init(completeUntil: UInt64, silentAt: UInt64?, birth: UInt64) {
+        (self.completeUntil, self.silentAt, self.birth) = (completeUntil, silentAt, birth)
     }
 }
 
@@ -38,7 +41,7 @@ package enum BackupRecord {
             writer.write(sealed)
         case .progress(let progress):
             writer.write(UInt8(2))
-            for word in [progress.completeUntil, progress.silentAt ?? 0] {
+            for word in [progress.completeUntil, progress.silentAt ?? 0, progress.birth] {
                 writer.writeVarint(word)
             }
         }
@@ -68,8 +71,13 @@ package enum BackupRecord {
                 )
             case 2:
                 let (complete, silent) = try (reader.readVarint(), reader.readVarint())
+                let birth = try reader.readVarint()
                 self = .progress(
-                    .init(completeUntil: complete, silentAt: silent == 0 ? nil : silent)
+                    .init(
+                        completeUntil: complete,
+                        silentAt: silent == 0 ? nil : silent,
+                        birth: birth
+                    )
                 )
             case let kind: throw .unknownTag(kind)
             }
@@ -85,6 +93,8 @@ package struct BackupLog {
     package private(set) var ends: [LogPosition]
     /// The last report before any gap.
     package private(set) var progress: BackupProgress?
+    /// When the file with that report was copied here; `nil` if it is the follower's own.
+    package private(set) var copiedAt: UInt64?
     /// Describes the first place where entries are missing or damaged.
     package private(set) var gap: String?
     package private(set) var byteCount: UInt64 = 0
@@ -111,11 +121,14 @@ package struct BackupLog {
     }
 
     private mutating func scan(_ file: ReadableFile) throws(LogStoreError) {
+        let birth = FileStatus.birth(of: file.path)
         var offset: UInt64 = 0
         while offset < file.byteCount {
             let start = offset
             switch try BackupRecord(file, at: &offset, groups: ends.count) {
-            case .progress(let new): if gap == nil { progress = new }
+            case .progress(let new):
+                guard gap == nil else { continue }
+                (progress, copiedAt) = (new, birth == new.birth || birth == 0 ? nil : birth)
             case .entries(let id, let after, let last, _):
                 let group = Int(id.rawValue)
                 if after > ends[group].index {

@@ -6,6 +6,7 @@ package import RaftCore
 import Synchronization
 
 package final class BackupLogWriter: Sendable {
+    package let birth: UInt64
     private let path: String
     private let descriptor: CInt
     private let size = Mutex<off_t>(0)
@@ -15,6 +16,7 @@ package final class BackupLogWriter: Sendable {
         self.path = path
         descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .systemError("open of \(path)") }
+        birth = FileStatus.birth(of: path)
         do {
             for (group, last) in positions.enumerated() {
                 try append(

@@ -219,8 +219,9 @@ package final class BackupFollower: Sendable {
         guard let complete = state.progress.completeAt else { return }
         let date = UInt64(clamping: WallClock.microseconds() / 1_000)
         let until = date - min(date, UInt64(now - complete))
-        try state.file.writer.append(
-            .progress(.init(completeUntil: until, silentAt: hasStopped ? date : nil))
+        let (writer, silentAt) = (state.file.writer, hasStopped ? date : nil)
+        try writer.append(
+            .progress(.init(completeUntil: until, silentAt: silentAt, birth: writer.birth))
         )
     }
 

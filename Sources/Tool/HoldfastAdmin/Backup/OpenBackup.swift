@@ -8,8 +8,10 @@ package import Sealing
 import StateMachine
 
 package struct OpenBackup {
-    /// After this time, a cluster that did not answer may have run again without its follower.
-    private static let silenceSecondsMax: Int64 = 900
+    /// The follower reports each second. The rest is for slow disks, and for clocks that differ.
+    private static let reportSecondsMax: Int64 = 5
+    /// The time for an operator to copy the directory to all nodes, and to restore it there.
+    private static let copySecondsMax: Int64 = 900
     /// A cluster that has not answered for longer has probably run out of the follower's reach.
     private static let outageSecondsMax: Int64 = 86_400
 
@@ -17,6 +19,7 @@ package struct OpenBackup {
     package let name: String
     let snapshots: BackupReader
     let log: BackupLog?
+    let openedAt = CreationTime.now
 
     var header: BackupHeader { snapshots.header }
     var ends: [LogPosition] { log?.ends ?? snapshots.positions }
@@ -34,13 +37,18 @@ package struct OpenBackup {
     package var gap: String? { log?.gap }
 
     /// Returns why sessions may have ended after `completeUntil`; `nil` if the cluster stopped
-    /// then.
+    /// then. Only a running follower can know that: here, or at the moment of a recent copy.
     func doubt(at now: CreationTime) -> String? {
         guard gap == nil, let silent = progress?.silentAt.map(CreationTime.init(milliseconds:))
         else {
             return gap ?? "the cluster may have run on"
         }
-        return now.unixSeconds - silent.unixSeconds <= Self.silenceSecondsMax
+        let read = log?.copiedAt.map(CreationTime.init(milliseconds:)) ?? now
+        guard read.unixSeconds - silent.unixSeconds <= Self.reportSecondsMax else {
+            return "its follower had stopped, or this is a copy of a copy, so the cluster may "
+                + "have run unseen since"
+        }
+        return now.unixSeconds - silent.unixSeconds <= Self.copySecondsMax
             && now.unixSeconds - completeUntil.unixSeconds <= Self.outageSecondsMax
             ? nil : "the cluster may have run unseen since"
     }

@@ -145,9 +145,8 @@ package struct Restore {
     }
 
     private func checkEnd() throws(StartError) {
-        guard !ending.endsAll, !ending.keepsOthers, var doubt = backup.doubt(at: .now) else {
-            return
-        }
+        guard !ending.endsAll, !ending.keepsOthers, var doubt = backup.doubt(at: backup.openedAt)
+        else { return }
         if let list = ending.list {
             if let end = list.completeUntil(in: backup.header.cluster.text),
                 !(end < backup.completeUntil)
