@@ -32,6 +32,8 @@ struct CopyProgressTests {
     func frozen() {
         #expect(!hasStopped([(.current, 0...10), (.silent, 200...9_000)]))
         let early: [Request] = [(.current, 0...10), (.silent, 200...210)]
+        #expect(hasStopped(early + [(.silent, 3_200...3_210)]))
+        #expect(!hasStopped(early + [(.silent, 3_300...3_310), (.silent, 4_000...4_010)]))
         #expect(!hasStopped(early, at: 60_000))
         #expect(!hasStopped(early + [(.silent, 59_000...59_010)], at: 60_000))
     }

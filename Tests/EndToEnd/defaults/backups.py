@@ -185,7 +185,7 @@ def disasters(folder: pathlib.Path, is_short: bool) -> None:
         site.follower.kill()
         site.follower.wait()
         cluster.run("cp -r copy recent")
-        wait_until(lambda: "follower had stopped" in restore(cluster, "n1", "--data trial$RANDOM"), "a killed follower is trusted")
+        wait_until(lambda: "follower had stopped" in restore(cluster, "n1", "--data trial$RANDOM"), "a dead follower is trusted")
         cluster.run("mv copy own && cp -r own copy")
         expect("--keep-sessions" in restore(cluster, "n1") and not cluster.config.exists(), "a later copy is trusted")
         cluster.run("mv copy later && mv recent copy")

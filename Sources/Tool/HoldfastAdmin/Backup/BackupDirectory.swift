@@ -73,7 +73,10 @@ package struct BackupDirectory {
             // The clock that has named the files may have been set back.
             if backup.entryCount >= newest?.entryCount ?? 0 { newest = backup }
         }
-        guard let newest else { throw StartError.reason(.usage("\(path) has no backup")) }
+        guard let newest else {
+            let advice = "Those of an earlier cluster are in its folder before-TIME, if it has one"
+            throw StartError.reason(.usage("\(path) has no backup. \(advice)"))
+        }
         let own = Self(path, cluster: newest.header.cluster.text, at: Date())
         if let name = names.first(where: {
             clusters[$0] != own.cluster && own.number(ofLog: $0) == nil

@@ -19,8 +19,9 @@ struct CopyProgress {
 
     /// From the last complete request to the start of the first failed one, and to its end.
     private static let lagMax = (start: 1_500, end: 6_000)
-    /// Between two failed requests. After a longer time the cluster may have run unseen.
-    private static let pauseMax = 30_000
+    /// From the end of a failed request to the start of the next, and to its end. After a longer
+    /// time, as in a paused process, the cluster may have run unseen.
+    private static let pauseMax = (start: 3_000, end: 30_000)
 
     private var groups: [Group]
 
@@ -29,15 +30,15 @@ struct CopyProgress {
     mutating func record(_ result: Result, of number: Int, during time: ClosedRange<Int>) {
         var group = groups[number]
         if result == .current { group.completeAt = time.lowerBound }
-        let isFirstInTime = group.completeAt.map {
-            time.lowerBound - $0 <= Self.lagMax.start && time.upperBound - $0 <= Self.lagMax.end
-        }
-        let isInTime =
+        let (since, limit) =
             group.isSilent
-            ? group.hasStopped && time.upperBound - group.endedAt <= Self.pauseMax
-            : isFirstInTime == true
+            ? (group.hasStopped ? group.endedAt : nil, Self.pauseMax)
+            : (group.completeAt, Self.lagMax)
+        let isInTime = since.map {
+            time.lowerBound - $0 <= limit.start && time.upperBound - $0 <= limit.end
+        }
         (group.isSilent, group.endedAt) = (result == .silent, time.upperBound)
-        group.hasStopped = group.isSilent && isInTime
+        group.hasStopped = group.isSilent && isInTime == true
         groups[number] = group
     }
 
@@ -48,6 +49,6 @@ struct CopyProgress {
     }
 
     func hasClusterStopped(at now: Int) -> Bool {
-        groups.allSatisfy { $0.hasStopped && now - $0.endedAt <= Self.pauseMax }
+        groups.allSatisfy { $0.hasStopped && now - $0.endedAt <= Self.pauseMax.end }
     }
 }
