@@ -74,6 +74,22 @@ package enum CommandTable {
                 .report,
                 local: .report
             ),
+            CommandRow(
+                "HOLDFAST STOPPING",
+                "Makes this node report for 20 seconds that it stops, so that no other one does.",
+                .admin,
+                .cluster,
+                .report,
+                local: .announceStop(true)
+            ),
+            CommandRow(
+                "HOLDFAST STAYING",
+                "Withdraws HOLDFAST STOPPING.",
+                .admin,
+                .cluster,
+                .report,
+                local: .announceStop(false)
+            ),
         ]
         + [
             members, backup, policies, sessionKeys, upgrade, users, allEvents, guestSteps,

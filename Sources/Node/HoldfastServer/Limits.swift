@@ -241,4 +241,6 @@ enum Limits {
     /// reader, but well below a supervisor's timeout. After a fatal error, other threads may keep
     /// running during this time.
     static let logFlushTimeout: UInt64 = 1_000_000_000
+    /// The time that a script has from `can-stop --wait` to the node's signal.
+    static let announcedStopSeconds: Int64 = 20
 }

@@ -53,6 +53,21 @@ struct ServiceTests {
         #expect(try cluster.ended("n1") == nil)
     }
 
+    @Test("a node that has waited for a yes counts as stopping, until it withdraws")
+    func oneAtATime() async throws {
+        try await TestCluster.with(groupCount: 2) { cluster in
+            func canStop(_ words: String...) throws -> (code: Int32, text: String) {
+                try cluster.holdfast(["can-stop", "--config", cluster.configurationPath] + words)
+            }
+            #expect(try canStop("n1", "--wait", "60").code == 0)
+            let second = try canStop("n2", "--wait", "1")
+            #expect(second.code == 75 && second.text.contains("n1 is down, stopping"), "\(second)")
+            let first = try RawClient(port: cluster.clusterPort(of: "n1"))
+            #expect(try first.ask("HOLDFAST STAYING") == ["OK"])
+            #expect(try canStop("n2", "--wait", "60").code == 0)
+        }
+    }
+
     @Test("applies settings on SIGHUP, names the others, and survives a wrong file", .nodes(1))
     func reload() async throws {
         let settings = "limits: {value-bytes: 1KiB}"

@@ -41,6 +41,8 @@ package enum LocalCommand: Sendable {
     case slowLog(SlowLogCommand)
     /// `HOLDFAST REPORT`.
     case report
+    /// `HOLDFAST STOPPING`, or `HOLDFAST STAYING`.
+    case announceStop(Bool)
     /// `LATENCY HISTOGRAM` for the named commands, or for all commands if the list is empty.
     case latencies([String])
 }

@@ -85,7 +85,7 @@ extension LocalCommand {
         case .report: .report
         case .reply, .select, .client, .quit, .reset, .info, .command, .configGet, .time, .cluster,
             .members, .upgradeStatus, .backup, .nonce, .pulse, .forwardingNode, .salt, .slowLog,
-            .latencies, .holdUpgrade:
+            .latencies, .holdUpgrade, .announceStop:
             .node
         }
     }

@@ -71,6 +71,7 @@ struct NodeCommands {
             return .ok
         case .upgradeStatus: return levels
         case .holdUpgrade: try holdUpgrade()
+        case .announceStop(let stops): return announce(stops: stops)
         case .users(let query): return reply(to: query)
         case .salt(let name): return reactor.node.users.salt(of: name).map(RESPValue.text) ?? .null
         case .slowLog(let command): return reactor.statistics.reply(to: command, of: client)
@@ -105,6 +106,12 @@ struct NodeCommands {
             preconditionFailure("`ClientState` starts these")
         }
         return nil
+    }
+
+    private func announce(stops: Bool) -> RESPValue {
+        let end = stops ? reactor.node.uptimeSeconds + Limits.announcedStopSeconds : 0
+        reactor.node.stopAnnouncedUntil.store(end, ordering: .sequentiallyConsistent)
+        return .ok
     }
 
     private var pulse: Pulse {

@@ -57,6 +57,8 @@ final class NodeContext: Sendable {
     let clockDisputeSeconds = Atomic(0)
     /// See `NodeReport.backupCurrentAt`.
     let backupCurrentAt = Atomic<UInt64>(0)
+    /// The uptime in seconds until which `HOLDFAST STOPPING` holds.
+    let stopAnnouncedUntil = Atomic<Int64>(0)
     /// The configuration file as it was last loaded; `nil` for a pipe.
     let configurationText = NIOLockedValueBox<String?>(nil)
     let memoryWatch = NIOLockedValueBox(MemoryWatch())

@@ -37,7 +37,9 @@ extension NodeContext {
         report.hasCopiedFiles = copies.hasCopiedFiles
         report.waitsFor = awaitedNodes.map(\.name)
         report.reload = reloadStatus.withLockedValue { $0 }
-        report.isStopping = board.isStopping
+        report.isStopping =
+            board.isStopping
+            || uptimeSeconds < stopAnnouncedUntil.load(ordering: .sequentiallyConsistent)
         report.hasLeft = users.access.stage.hasLeft
         report.isAwaitingUsers = !users.areKnown
         report.restored = admissions.restored.map { restored in

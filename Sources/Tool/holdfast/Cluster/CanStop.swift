@@ -36,7 +36,8 @@ struct CanStop: AsyncParsableCommand {
     @Option(
         help: """
             Repeat the check for up to so many seconds, and then exit with 75. Exits with 1 if the \
-            node, or a majority, has been out for 15 seconds: waiting then protects nothing.
+            node, or a majority, has been out for 15 seconds: waiting then protects nothing. After \
+            a yes, the node counts as stopping for 20 seconds; that needs the role operator.
             """,
         transform: Seconds.count
     )
@@ -53,20 +54,20 @@ struct CanStop: AsyncParsableCommand {
 
     func run() async throws {
         let (known, started) = (await cluster.discover(), ContinuousClock.now)
-        var finding = await check(known)
-        var turns = StopTurns(rank: finding.rank, of: known.nodes.count)
-        var (reported, isWaiting) = ([String](), wait > 0)
+        var finding = wait > 0 ? await claim(known) : await check(known)
+        var (outage, reported) = (StopWait(), [String]())
+        var isWaiting = wait > 0 && !finding.obstacles.isEmpty
         while isWaiting, .now < started + .seconds(wait) {
-            if !finding.obstacles.isEmpty, finding.obstacles != reported {
+            if finding.obstacles != reported {
                 reported = finding.obstacles
                 reportError("waiting: \(reported.joined(separator: "; "))")
             }
-            // Waits for this node's turn, so that no two nodes pass the check together.
-            try await Task.sleep(for: turns.pause(atMilliseconds: WallClock.microseconds() / 1_000))
-            finding = await check(known)
+            // At random, so that two nodes that have seen each other's claims do not meet again.
+            try await Task.sleep(for: .milliseconds(Int.random(in: 500...2_500)))
+            finding = await claim(known)
             isWaiting =
                 !finding.obstacles.isEmpty
-                && turns.isWorthWaiting(isOut: finding.isOut, after: .now - started)
+                && outage.isWorthWaiting(isOut: finding.isOut, after: .now - started)
         }
         let (name, obstacles) = (finding.name, finding.obstacles)
         reportWarnings(finding.warnings)
@@ -85,13 +86,30 @@ struct CanStop: AsyncParsableCommand {
 
     private struct Finding {
         let name: String
-        /// The position of the first node to stop, among all.
-        let rank: Int
-        let obstacles: [String]
+        /// The nodes to stop, if they answer.
+        let nodes: [NodeConfiguration]
+        var obstacles: [String]
         let warnings: [String]
         let silence: String?
         /// Whether the nodes to stop, or all groups, serve no longer.
         let isOut: Bool
+    }
+
+    /// Announces the stop before the last check. So if two nodes do this at once, at least one
+    /// finds that the other stops, whatever their clocks say.
+    private func claim(_ known: KnownCluster) async -> Finding {
+        let first = await check(known)
+        guard first.obstacles.isEmpty else { return first }
+        @discardableResult func send(_ word: String) async -> [String] {
+            await first.nodes.askEach {
+                try? await NodeProbe.send($0, ["HOLDFAST", word], using: known.encryption)
+            }.filter { $0.answer == nil }.map { "\($0.node.name) has stopped answering" }
+        }
+        let unannounced = await send("STOPPING")
+        var last = await check(known)
+        last.obstacles += unannounced
+        if !last.obstacles.isEmpty { await send("STAYING") }
+        return last
     }
 
     private func check(_ known: KnownCluster) async -> Finding {
@@ -113,7 +131,7 @@ struct CanStop: AsyncParsableCommand {
         }
         return Finding(
             name: name,
-            rank: configured.firstIndex(where: ids.contains) ?? 0,
+            nodes: view.nodes.filter { ids.contains($0.id) && view.isAnswering($0.id) },
             obstacles: status.outdatedNodes
                 + StopCheck.obstacles(to: ids, view, unfit: Set(unfit.map { NodeID($0.id) })),
             warnings: sick.map { "requests may then wait for \($0.name): \($0.condition)" },
