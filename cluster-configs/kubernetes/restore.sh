@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # restore.sh [--namespace NAMESPACE] [--name NAME] [--backup PATH] [--end-all | --keep-sessions]
 #
-# Replaces the data of all nodes by a backup, for the chart or the manifests. It needs only kubectl.
+# Replaces the data of all nodes by a backup. It needs only kubectl.
 # See docs/operations/kubernetes.md. If it is interrupted, run it again.
 #
 #   --namespace, --name   of the StatefulSet; both are 'holdfast' by default
@@ -74,26 +74,24 @@ restart "${pods[@]}"
 for pod in "${pods[@]}"; do await echo "$pod"; done
 
 if [ -e "$backup" ]; then
-    sh -ec "$pack" sh "$backup" >"$work/backup"
+    fetch() { sh -ec "$pack" sh "$backup"; }
 else
-    say "fetching the backup ..."
-    fetch() { k exec "$(keeper)" -c "$1" -- sh -ec "$pack" sh "/var/backups/holdfast/$backup" >"$work/backup"; }
-    # Only a follower that still runs shows that the cluster has stopped, so it is restarted only if it is down.
+    # Only a copy straight from a running follower shows that the cluster has stopped, so it is restarted only if it is down.
+    container=backup
     # shellcheck disable=SC2046
-    fetch backup 2>/dev/null || { restart $(keeper); await keeper; fetch restore; }
+    k exec "$(keeper)" -c backup -- true 2>/dev/null || { restart $(keeper); await keeper; container=restore; }
+    fetch() { k exec "$(keeper)" -c "$container" -- sh -ec "$pack" sh "/var/backups/holdfast/$backup"; }
 fi
 
-# The manifests have the new id in holdfast.yaml, and ignore this one.
 id=$(inside "${pods[0]}" 'cat /proc/sys/kernel/random/uuid' </dev/null)
 for pod in "${pods[@]}"; do
     say "restoring $pod ..."
     # shellcheck disable=SC2016
-    inside "$pod" 'rm -rf restoring; mkdir -p restoring/config; cd restoring; ln -s /etc/holdfast/* config
-        rm -f config/cluster-id; echo "$1" >config/cluster-id; mkdir backup; tar x -C backup' "$id" <"$work/backup"
+    fetch | inside "$pod" 'rm -rf restoring; mkdir -p restoring/config; cd restoring; ln -s /etc/holdfast/* config
+        rm -f config/cluster-id; echo "$1" >config/cluster-id; mkdir backup; tar x -C backup' "$id"
     inside "$pod" 'cd restoring; holdfast restore backup --config config/holdfast.yaml --data data "$@"' \
         --node "$pod" "${ending[@]}" </dev/null | tee -a "$work/reports"
 done
-! grep -q '^Wrote ' "$work/reports" || die "holdfast.yaml needs a new cluster-id"
 [ "$(grep '^restored state' "$work/reports" | sort -u | wc -l)" -eq 1 ] || die "the nodes have restored different states"
 
 advice="The nodes wait, and some may have the restored data. Run this again."
@@ -101,9 +99,7 @@ aside=before-restore-$(date -u +%Y%m%dT%H%M%SZ)
 for pod in "${pods[@]}"; do
     inside "$pod" "[ ! -e data ] || mv data $aside; mv restoring/data data; rm -r restoring; sync" </dev/null
 done
-if exists "configmap/$name-identity"; then
-    k patch configmap "$name-identity" --patch "{\"data\": {\"cluster-id\": \"$id\"}}" >/dev/null
-fi
+k patch configmap "$name-identity" --patch "{\"data\": {\"cluster-id\": \"$id\"}}" >/dev/null
 
 say "starting the nodes ..."
 k delete configmap "$name-restore" >/dev/null

@@ -1,9 +1,21 @@
-# See docs/operations/kubernetes.md. All objects are named after the release: NAME below.
+# See docs/operations/kubernetes.md.
+
+# All objects begin with NAME. That is the release's name, or RELEASE-holdfast for a dependency. Do not change it later.
+# NAME is RELEASE and this.
+nameOverride: ""
+# NAME is this.
+fullnameOverride: ""
+# For all objects and pods.
+commonLabels: {}
+commonAnnotations: {}
+podLabels: {}
 
 image:
   repository: holdfast
   # Default: the chart's appVersion.
   tag: ""
+  # Such as sha256:0123...; it takes precedence over the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -16,12 +28,27 @@ spread: hosts
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# Of the nodes' pods. A required 'podAntiAffinity' replaces the chart's, which gives each a machine of its own.
 podAnnotations: {}
+affinity: {}
+# For so long, a node whose pod is deleted by hand serves until the others can spare it. Keep it below the limits of the platform.
+terminationGracePeriodSeconds: 600
+
+# Added to: user, group and fsGroup 10001, which OpenShift chooses itself. Any user works, together with an fsGroup.
+podSecurityContext: {}
+securityContext:
+  readOnlyRootFilesystem: true
+  allowPrivilegeEscalation: false
+  capabilities: {drop: [ALL]}
 
 # Of each node. 'limits.max-memory' is a little below half of it.
 memory: 2Gi
 cpu: 500m
 storage: {size: 10Gi, className: ""}
+# Of the jobs, the updater and the backups. The backups may take 'memory', for 'holdfast verify'.
+toolResources:
+  requests: {cpu: 20m, memory: 64Mi}
+  limits: {memory: 512Mi}
 # "::" with IPv6.
 listen: 0.0.0.0
 clusterDomain: cluster.local
@@ -42,9 +69,9 @@ settings:
 # A backup that is at most a second old.
 backup:
   enabled: true
-  # Whole backups. There is one each hour, and more under many writes.
+  # Whole backups: one each hour, and more under many writes. Fewer are kept if so many of a full store would not fit.
   keep: 24
-  # For three backups more than are kept. Choose a class whose volumes do not fail together with those of the nodes.
+  # At least twice 'memory'. Choose a class that retains its volumes, and that does not fail together with the nodes'.
   storage: {size: 20Gi, className: ""}
 
 # These two need the Prometheus operator.

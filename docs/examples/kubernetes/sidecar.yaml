@@ -21,11 +21,16 @@ spec:
           image: holdfast:0.5.0
           command: [holdfast, proxy, --node, "holdfast.holdfast.svc:7101", --ca, /etc/holdfast/ca.pem, --http, "127.0.0.1:9379"]
           # The proxy listens only on loopback, which the kubelet's own probes do not reach.
+          # /healthz does not ask the cluster: the application starts without it, and its requests wait in the proxy.
           startupProbe:
-            exec:
-              command: [wget, --quiet, --output-document=-, "http://127.0.0.1:9379/readyz"]
+            exec: &health
+              command: [wget, --quiet, --output-document=-, "http://127.0.0.1:9379/healthz"]
             periodSeconds: 1
+            timeoutSeconds: 5
             failureThreshold: 60
+          livenessProbe:
+            exec: *health
+            timeoutSeconds: 5
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 384Mi}

@@ -109,6 +109,18 @@ def children(pid: int) -> list[int]:
     return found
 
 
+def processes(command: bytes) -> list[Path]:
+    """Returns the folders in /proc of the processes whose command line begins so."""
+    found = []
+    for file in Path("/proc").glob("[0-9]*/cmdline"):
+        try:
+            if file.read_bytes().startswith(command):
+                found.append(file.parent)
+        except OSError:
+            continue  # The process has just ended.
+    return found
+
+
 def wait_for(what: str, condition: Callable[[], object], seconds: float = 120) -> None:
     deadline = time.monotonic() + seconds
     while not condition():

@@ -47,7 +47,7 @@ END
 # volumes NUMBER: enough for all claims of the test, because nothing provides further ones.
 volumes() {
     local name
-    for name in node"$1"-{1..10}; do
+    for name in node"$1"-{1..12}; do
         mkdir -p "$K/volumes/$name"
         cat <<END
 ---

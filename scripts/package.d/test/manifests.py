@@ -1,4 +1,4 @@
-"""Checks the Compose file, the manifests and the chart with the validators of others, and against each other."""
+"""Checks the Compose file and the rendered chart with the validators of others."""
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +22,7 @@ def validate(paths: Paths) -> str:
     chart = ["helm", "template", "holdfast", CONFIGS / "helm/holdfast", "-f", ROOT / "docs/examples/kubernetes/values.yaml"]
     options = "nodes=5,spread=zones,networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=web"
     count = 0
-    for command in ["kubectl", "kustomize", CONFIGS / "kubernetes"], chart, [*chart, "--set", options]:
+    for command in chart, [*chart, "--set", options]:
         rendered = paths.work / "rendered.yaml"
         rendered.write_text(run(*command, quiet=True) + "\n")
         expect_strict(paths, rendered, "readOnlyRootFilesystem", [validator(paths), "--strict"], [])
@@ -47,6 +47,7 @@ def check_relations(objects: dict[tuple[str, str], Any]) -> None:
     budget = objects["PodDisruptionBudget", "holdfast"]["spec"]
     job = objects["Deployment", "holdfast-backup"]["spec"]["template"]
     expect(pods["podManagementPolicy"] == "Parallel", "the first pod would wait for a majority forever")
+    expect(pods["updateStrategy"]["type"] == "OnDelete", "an update would not heed the disruption budget")
     expect(headless["clusterIP"] == "None" and headless["publishNotReadyAddresses"], "unready pods would have no names")
     expect(budget["minAvailable"] == pods["replicas"] // 2 + 1, "the disruption budget is not the majority")
     selectors = [each["spec"]["selector"] for (kind, _), each in objects.items() if kind == "Service"]

@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from clients import USER, entry, resp
-from common import expect, log, wait_for
+from common import expect, log, processes, wait_for
 from network import CLONE_NEWNET, libc
 
 # Holdfast recognizes Django's sessions by this.
@@ -17,15 +17,9 @@ PREFIX = ":1:django.contrib.sessions.cache"
 
 def proxy_network() -> Path:
     """Returns the network namespace of the only 'holdfast proxy' in this box."""
-    found = []
-    for file in Path("/proc").glob("[0-9]*/cmdline"):
-        try:
-            if file.read_bytes().startswith(b"holdfast\0proxy\0"):
-                found.append(file.parent / "ns/net")
-        except OSError:
-            continue  # The process has just ended.
+    found = processes(b"holdfast\0proxy\0")
     expect(len(found) == 1, f"{len(found)} proxies run, not one")
-    return found[0]
+    return found[0] / "ns/net"
 
 
 class Visitors:

@@ -1,54 +1,63 @@
+{{- $name := include "holdfast.name" . }}
 {{- $settings := deepCopy .Values.settings }}
 {{- $passwords := list }}
-{{- range $name, $user := $settings.users }}
+{{- range $login, $user := $settings.users }}
   {{- with $user.passwordSecret }}
-    {{- $file := sha256sum $name | trunc 16 }}
+    {{- $file := sha256sum $login | trunc 16 }}
     {{- $items := list (dict "key" ($user.passwordKey | default "password") "path" $file) }}
     {{- $passwords = append $passwords (dict "secret" (dict "name" . "items" $items)) }}
     {{- $_ := set $user "password-file" $file }}
   {{- end }}
   {{- $_ := unset (unset $user "passwordSecret") "passwordKey" }}
-{{- end -}}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
-metadata: {{- include "holdfast.metadata" (list . "-settings") | nindent 2 }}
+metadata: {{- include "holdfast.metadata" (list . "-settings" dict) | nindent 2 }}
 data:
   {{- /* Helm reads 'off' as a Boolean. */}}
   {{- $keys := "ip|agent|idle|ttl|touch|rotate|refresh|grace|remember|proof|max-evict|max-reject" }}
   settings.yaml: | {{- regexReplaceAll (printf "(?m)^( +(%s)): false$" $keys) (toYaml $settings) "${1}: off" | nindent 4 }}
+{{- /* If a rollback's job failed, Helm would refuse all later upgrades. */}}
+{{- range $job, $events := dict "apply" "post-install,post-upgrade" "rollback" "post-rollback" }}
+{{- with $ }}
 ---
 apiVersion: batch/v1
 kind: Job
-metadata:
-  {{- include "holdfast.metadata" (list . "-apply") | nindent 2 }}
-  annotations:
-    helm.sh/hook: post-install,post-upgrade,post-rollback
-    helm.sh/hook-delete-policy: before-hook-creation
-    helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
+{{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation" }}
+{{- $_ := set $hook "helm.sh/hook-output-log-policy" "hook-succeeded,hook-failed" }}
+metadata: {{- include "holdfast.metadata" (list . (print "-" $job) $hook) | nindent 2 }}
 spec:
   backoffLimit: 0
   activeDeadlineSeconds: 1800
   # Its log has the changes and the warnings.
   ttlSecondsAfterFinished: 86400
   template:
-    metadata:
-      labels: {{ include "holdfast.labels" (list . "holdfast-apply") }}
+    metadata: {{- include "holdfast.podMetadata" (list . "holdfast-apply" dict) | nindent 6 }}
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
       automountServiceAccountToken: false
       restartPolicy: Never
       containers:
         - name: apply
-          {{- include "holdfast.container" . | nindent 10 }}
+          {{- include "holdfast.tool" . | nindent 10 }}
           command:
             - sh
             - -c
             - |
               trap exit TERM
               [ ! -e /etc/holdfast/restore ] || { echo "The nodes wait for restore.sh: nothing was applied."; exit; }
+              {{- if eq $job "apply" }}
               # 69: the cluster does not answer yet.
-              until holdfast apply /etc/holdfast-settings/settings.yaml; do [ $? = 69 ] || exit 1; sleep 2; done
-          resources: {{ include "holdfast.toolResources" . }}
+              until output=$(holdfast apply /etc/holdfast-settings/settings.yaml 2>&1); do
+                  [ $? = 69 ] || { printf '%s\n' "$output"; exit 1; }
+                  echo "waiting for the cluster"
+                  sleep 3
+              done
+              printf '%s\n' "$output"
+              {{- else }}
+              timeout 120 holdfast apply /etc/holdfast-settings/settings.yaml \
+                  || echo "warning: the settings were not rolled back. Remove that cause, and upgrade the release."
+              {{- end }}
           volumeMounts:
             - {name: config, mountPath: /etc/holdfast, readOnly: true}
             - {name: settings, mountPath: /etc/holdfast-settings, readOnly: true}
@@ -56,4 +65,8 @@ spec:
         - {{ include "holdfast.configVolume" . | indent 10 | trim }}
         - name: settings
           projected:
-            sources: {{ prepend $passwords (dict "configMap" (dict "name" (print .Release.Name "-settings"))) | toJson }}
+            {{- /* The Secret of an earlier password may be gone. */}}
+            {{- range $passwords }}{{ $_ := set .secret "optional" (eq $job "rollback") }}{{ end }}
+            sources: {{ prepend $passwords (dict "configMap" (dict "name" (print $name "-settings"))) | toJson }}
+{{- end }}
+{{- end }}

@@ -1,8 +1,9 @@
-{{- $labels := include "holdfast.labels" (list . "holdfast") -}}
+{{- $name := include "holdfast.name" . }}
+{{- $labels := include "holdfast.selector" (list . "holdfast") }}
 # Gives each pod a name, for other nodes, proxies, and clients that support Redis Cluster.
 apiVersion: v1
 kind: Service
-metadata: {{- include "holdfast.metadata" (list . "-nodes") | nindent 2 }}
+metadata: {{- include "holdfast.metadata" (list . "-nodes" dict) | nindent 2 }}
 spec:
   clusterIP: None
   # A node is ready only with a majority, which it must find by these names.
@@ -14,18 +15,10 @@ spec:
     - {name: https, port: 7401, targetPort: https}
     - {name: sentinel, port: 7501, targetPort: sentinel}
 ---
-# Has an address while a pod is ready, and has not been told to stop. 'preStop' asks for it.
-apiVersion: v1
-kind: Service
-metadata: {{- include "holdfast.metadata" (list . "-staying") | nindent 2 }}
-spec:
-  clusterIP: None
-  selector: {{ $labels }}
----
 # One address for clients, which leads to the ready nodes.
 apiVersion: v1
 kind: Service
-metadata: {{- include "holdfast.metadata" (list . "") | nindent 2 }}
+metadata: {{- include "holdfast.metadata" (list . "" dict) | nindent 2 }}
 spec:
   selector: {{ $labels }}
   ports:
@@ -37,7 +30,7 @@ spec:
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {{- include "holdfast.metadata" (list . "") | nindent 2 }}
+metadata: {{- include "holdfast.metadata" (list . "" dict) | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {{ $labels }}
@@ -45,7 +38,7 @@ spec:
   ingress:
     - from:
         - podSelector:
-            matchLabels: {app.kubernetes.io/instance: {{ quote .Release.Name }}}
+            matchLabels: {app.kubernetes.io/instance: {{ quote $name }}}
     {{- with .Values.networkPolicy.clients }}
     - from: {{ toJson . }}
       ports: [{port: 7101}, {port: 7201}, {port: 7401}, {port: 7501}]

@@ -1,40 +1,41 @@
-{{- $labels := include "holdfast.labels" (list . "holdfast") -}}
+{{- $name := include "holdfast.name" . }}
+{{- $labels := include "holdfast.selector" (list . "holdfast") }}
 apiVersion: v1
 kind: ConfigMap
-metadata: {{- include "holdfast.metadata" (list . "") | nindent 2 }}
+metadata: {{- include "holdfast.metadata" (list . "" dict) | nindent 2 }}
 data:
   holdfast.yaml: | {{- include "holdfast.configuration" . | nindent 4 }}
 ---
+{{- include "holdfast.account" (list . "" dict) }}
+# For 'preStop'.
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ quote $name }}], verbs: [get]}
+  - {apiGroups: [""], resources: [namespaces], resourceNames: [{{ quote .Release.Namespace }}], verbs: [get]}
+---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "holdfast.metadata" (list . "") | nindent 2 }}
+metadata: {{- include "holdfast.metadata" (list . "" dict) | nindent 2 }}
 spec:
   replicas: {{ .Values.nodes }}
-  serviceName: {{ .Release.Name }}-nodes
-  # No pod is ready alone, so none may wait for the previous one. An update then heeds neither unready pods nor
-  # the disruption budget: see 'preStop'.
+  serviceName: {{ $name }}-nodes
+  # No pod is ready alone, so none may wait for the previous one. A rolling update would then heed neither unready pods
+  # nor the disruption budget, so the updater replaces the pods.
   podManagementPolicy: Parallel
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   minReadySeconds: 15
   selector:
     matchLabels: {{ $labels }}
   template:
-    metadata:
-      labels: {{ $labels }}
-      annotations:
-        {{- $own := dict "kubectl.kubernetes.io/default-container" "holdfast" }}
-        {{- $_ := set $own "checksum/config" (include "holdfast.settings" . | sha256sum) }}
-        {{- toYaml (merge $own .Values.podAnnotations) | nindent 8 }}
+    {{- $own := dict "kubectl.kubernetes.io/default-container" "holdfast" }}
+    {{- $_ := set $own "checksum/config" (include "holdfast.settings" . | sha256sum) }}
+    metadata: {{- include "holdfast.podMetadata" (list . "holdfast" (merge $own .Values.podAnnotations)) | nindent 6 }}
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
-      automountServiceAccountToken: false
-      # A year, because 'preStop' may have to wait for a machine.
-      terminationGracePeriodSeconds: 31536000
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{ $labels }}
+      serviceAccountName: {{ quote $name }}
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromJson $labels)) }}
+      {{- $affinity := dict "podAntiAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $apart)) }}
+      affinity: {{ mergeOverwrite $affinity .Values.affinity | toJson }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -48,6 +49,7 @@ spec:
             matchLabels: {{ $labels }}
       initContainers:
         - {{ include "holdfast.restore" . | indent 10 | trim }}
+          {{- include "holdfast.container" . | nindent 10 }}
           # No CPU limit: a throttled leader misses its heartbeats.
           resources: &resources
             requests: {cpu: {{ quote .Values.cpu }}, memory: {{ .Values.memory }}}
@@ -61,6 +63,7 @@ spec:
           {{- include "holdfast.container" . | nindent 10 }}
           command: [holdfastd]
           env:
+            - {name: NAME, value: {{ quote $name }}}
             - name: HOLDFAST_NODE
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
@@ -70,19 +73,10 @@ spec:
             - {name: peer, containerPort: 7301}
             - {name: https, containerPort: 7401}
             - {name: sentinel, containerPort: 7501}
-          # The node serves until the others can spare it, unless they all have to stop too.
-          # Each new process notices if the Service is gone.
           lifecycle:
             preStop:
               exec:
-                command:
-                  - sh
-                  - -c
-                  - |
-                    left=3
-                    while [ $left -gt 0 ] && { holdfast can-stop "$HOLDFAST_NODE" --wait 30; [ $? = 75 ]; }; do
-                        if getent hosts {{ .Release.Name }}-staying >/dev/null; then left=3; else left=$((left - 1)); fi
-                    done 2>&1 | tee /proc/1/fd/2
+                command: {{ include "holdfast.script" (list . "stop") }}
           # /livez does not ask for a majority: a restart would not bring one back.
           startupProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}
@@ -123,7 +117,7 @@ spec:
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {{- include "holdfast.metadata" (list . "") | nindent 2 }}
+metadata: {{- include "holdfast.metadata" (list . "" dict) | nindent 2 }}
 spec:
   minAvailable: {{ div .Values.nodes 2 | add1 }}
   selector:
