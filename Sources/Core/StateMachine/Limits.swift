@@ -105,7 +105,7 @@ package enum Limits {
     package static let sessionsPerSubject = 4_096
     /// Maximum number of live sessions with the same parent.
     package static let children = 16
-    /// The most sessions that a login's first use ends. Only levels below 7 leave more than one.
+    /// The most sessions that a login's first use ends: more than a phone's retries in an outage.
     static let rivals = 16
     /// A session keeps so much of the address of its last refresh. IPv6 needs 45 bytes.
     static let refreshAddressBytes = 64

@@ -202,10 +202,36 @@ struct SafeDefaultTests {
             machine.use(number)
         }
         for number in 3...5 { _ = machine.apply(Self.phone(number, device: 2, cap: cap)) }
-        func listed() -> [SessionHandle] { machine.list(bytes("alice")).map(\.handle) }
-        #expect(listed() == [1, 2, 5].map(handle))
+        let live = machine.list(bytes("alice"))
+        #expect(live.filter { !machine.isOvertaken($0) }.map(\.handle) == [1, 2, 5].map(handle))
         machine.use(5)
-        #expect(listed() == [1, 5].map(handle) && machine.isConsistent)
+        #expect(machine.list(bytes("alice")).map(\.handle) == [1, 5].map(handle))
+        #expect(machine.isConsistent)
+    }
+
+    @Test("a login that arrives after its retry ends no session, and ends once its id has expired")
+    func lateLogin() {
+        var machine = StateMachine.latest
+        for number in [0, 9] { _ = machine.apply(Self.phone(number, device: 1)) }
+        machine.use(0)
+        #expect([0, 9].allSatisfy { machine.status($0) == .valid })
+        machine.at(500_000)
+        _ = machine.apply(.refresh(refresh(of: 0, to: 1)))
+        #expect(machine.list(bytes("alice")).map(\.handle) == [handle(0)] && machine.isConsistent)
+    }
+
+    @Test("a device's unused logins are few, count once, and end with the logout of the last")
+    func unusedLogins() {
+        var machine = StateMachine.latest
+        for number in 1...40 { _ = machine.apply(Self.phone(number, device: 1)) }
+        #expect(machine.list(bytes("alice")).map(\.handle) == (25...40).map(handle))
+        #expect(machine.apply(Self.phone(41, device: 2, cap: .rejectAbove(1))) == .limitReached)
+        _ = machine.apply(Self.phone(41, device: 2, cap: .rejectAbove(2)))
+        _ = machine.apply(.revoke(RevokeSession(handle: handle(40))))
+        #expect(machine.list(bytes("alice")).map(\.handle) == [handle(41)] && machine.isConsistent)
+        machine.at(500_000)
+        _ = machine.apply(Self.phone(42, device: 2))
+        #expect(machine.list(bytes("alice")).map(\.handle) == [handle(42)])
     }
 
     @Test("a phone that keeps its tokens ends a lost login, once that login's id has expired")

@@ -86,7 +86,9 @@ extension RequestReader {
         let (subject, id, query) = (try subject(frame), application.id, try listQuery(frame))
         let databases = application.databases
         let read: @Sendable (StateMachine) -> RESPValue = { machine in
-            let rest = machine.list(subject[...], in: id).drop { $0.sequence <= query.after }
+            let rest = machine.list(subject[...], in: id).filter {
+                $0.sequence > query.after && !machine.isOvertaken($0)
+            }
             let page = rest.prefix(query.count ?? .max)
             let keys = machine.keyspace.attachments(of: subject[...], in: databases.numbers)
             let fields = page.map(query.fields(of:))

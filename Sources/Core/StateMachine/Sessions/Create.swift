@@ -190,7 +190,7 @@ extension StateMachine {
         }
         let subjectHash = hash(create.subject, in: create.application)
         let device = level.has(.replacedLogins) ? create.replacedDevice : nil
-        let used = device.map { endUnusedLogins(of: create.subject, hash: subjectHash, on: $0) }
+        let earlier = device.map { endLostLogins(of: create.subject, hash: subjectHash, on: $0) }
         guard var evicted = enforceCap(for: create, on: device, under: policy, subjectHash) else {
             recordEvent(.limitReached, create)
             return .limitReached
@@ -204,7 +204,7 @@ extension StateMachine {
             agent: retainAgent(create.agent, for: create.application),
             parent: parentView,
             loggedInAt: inherited?.loggedInAt,
-            rivals: used.map { challenge($0, by: create.handle) }
+            rivals: earlier.map { challenge($0, by: create.handle) }
         )
         let record = insertRecord(view.payload, deadline: view.timer)
         sessions.insert(record, hash: handleHash)
@@ -288,7 +288,7 @@ extension StateMachine {
         live.removeAll { record in
             let session = SessionView(payload: records.payload(record))
             return session.isChild || device != nil && session.ownDevice == device
-                || session.hasRivals && session.isUnusedLogin && !rivals(of: session).isEmpty
+                || rivals(of: session).contains { $0.session.sequence < session.sequence }
         }
         var evicted: [RecordID] = []
         if own != .unlimited {
@@ -311,8 +311,9 @@ extension StateMachine {
     mutating func evict(_ sessions: [RecordID]) -> Int {
         let note = RevocationReason.evicted.note
         for record in sessions where isSession(record) {
-            let all = [record] + rivals(of: SessionView(payload: records.payload(record)))
-            for each in all { revoke(each, note, at: time) }
+            let session = SessionView(payload: records.payload(record))
+            revoke(record, note, at: time)
+            endRivals(of: session, note) { _ in true }
         }
         counters.evicted &+= UInt64(sessions.count)
         return sessions.count

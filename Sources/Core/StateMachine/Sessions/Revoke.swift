@@ -173,6 +173,7 @@ extension StateMachine {
             revoke.subject.map({ $0 == session.subject }) != false
         else { return .revoked(0) }
         self.revoke(record, revoke.note, at: time)
+        endRivals(of: session, revoke.note) { $0.isUnusedLogin && $0.sequence < session.sequence }
         // Without a secret, the request comes from elsewhere: the device may be lost.
         if revoke.isByHandle {
             withdrawLevels(

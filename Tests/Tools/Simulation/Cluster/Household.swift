@@ -42,7 +42,11 @@ final class Household {
                 expect(reply["status"] == "valid", "loses a session")
                 use(session)
             }
-        case 4: call("REVOKE \(session.id)") { [self] _ in end { $0 === session } }
+        case 4:
+            call("REVOKE \(session.id)") { [self] _ in
+                let unused = rivals(before: session).filter { !$0.isUsed }
+                end { other in other === session || unused.contains { $0 === other } }
+            }
         case 5:
             call("REVOKEALL \(subject) EXCEPT \(session.id)") { [self] _ in
                 end { $0 !== session && $0 !== session.parent }
@@ -53,10 +57,10 @@ final class Household {
     }
 
     private func logIn() {
+        guard sessions.count < 15 else { return step() }
         let device = cluster.random.oneIn(3) ? nil : cluster.random.below(2)
         let options = device.map { " REFRESH DEVICE-ID \($0)" } ?? ""
         call("CREATE \(subject) MAX \(Self.limit) EVICT\(options)") { [self] reply in
-            end { device != nil && $0.device == device && !$0.isUsed }
             let roots = sessions.filter { $0.parent == nil }
             let devices = Set(roots.compactMap(\.device)).subtracting([device ?? -1])
             hasEvicted = roots.count(where: { $0.device == nil }) + devices.count == Self.limit
@@ -110,7 +114,20 @@ final class Household {
     private func use(_ session: Session) {
         guard !session.isUsed, session.device != nil else { return }
         session.isUsed = true
-        end { $0.device == session.device && $0 !== session }
+        let earlier = rivals(before: session)
+        end { other in earlier.contains { $0 === other } }
+    }
+
+    private func rivals(before session: Session) -> [Session] {
+        sessions.prefix { $0 !== session }.filter {
+            $0.device != nil && $0.device == session.device
+        }
+    }
+
+    /// A list has only the last of a device's unused logins.
+    private func isListed(_ session: Session) -> Bool {
+        session.isUsed || session.device == nil
+            || sessions.last { $0.device == session.device } === session
     }
 
     private func end(where isEnded: (Session) -> Bool) {
@@ -136,13 +153,13 @@ final class Household {
             let listed = entries.compactMap { $0["handle"] }
             if hasEvicted {
                 let lost = sessions.dropLast().first {
-                    $0.parent == nil && !listed.contains($0.handle)
+                    $0.parent == nil && isListed($0) && !listed.contains($0.handle)
                 }
                 expect(lost != nil, "exceeds its limit")
                 end { $0 === lost || $0.device != nil && $0.device == lost?.device }
                 hasEvicted = false
             }
-            let expected = sessions.map(\.handle).sorted()
+            let expected = sessions.filter(isListed).map(\.handle).sorted()
             expect(listed.sorted() == expected, "lists \(listed.sorted()) instead of \(expected)")
             cluster.counts[.judgedHouseholds] += 1
             step()
