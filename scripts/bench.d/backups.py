@@ -18,7 +18,7 @@ from resp import Connection
 from servers import Cluster, SingleNode, resident, running
 from visits import WORKERS, Pages
 
-SECONDS, ROUNDS = 6, 9
+SECONDS, ROUNDS = 6, 24
 
 
 @contextlib.contextmanager
@@ -38,7 +38,7 @@ def backups(cluster: Cluster) -> int:
 
 
 def pages(options: argparse.Namespace) -> dict[str, float]:
-    """Returns the median ratios of the peak rate to that without a follower, before and after."""
+    """Returns the mean ratios of the peak rate to that without a follower, before and after, and two standard errors."""
     cluster = Cluster(options.binaries, options.work, "pages", options.together)
     with running(cluster), ThreadPoolExecutor(WORKERS) as pool:
         def rate() -> int:
@@ -58,8 +58,11 @@ def pages(options: argparse.Namespace) -> dict[str, float]:
             alone = (before + after) / 2
             rates.append((followed / alone, frozen / alone, alone / SECONDS))
             say(f"  with a follower {rates[-1][0]:.2f}, with a frozen one {rates[-1][1]:.2f}")
-    medians = (round(statistics.median(column), 2) for column in zip(*rates, strict=True))
-    return dict(zip(("followed", "frozen", "pages-a-second"), medians, strict=True))
+    found = {}
+    for name, column in zip(("followed", "frozen", "pages-a-second"), zip(*rates, strict=True), strict=True):
+        found[name] = round(statistics.mean(column), 2)
+        found[f"{name}-error"] = round(2 * statistics.pstdev(column) / max(1, len(column) - 1) ** 0.5, 2)
+    return found
 
 
 def restore(options: argparse.Namespace) -> dict[str, float]:
@@ -87,8 +90,8 @@ def measure(options: argparse.Namespace) -> tuple[dict[str, float], list[str]]:
     found = pages(options) | restore(options)
     mebibytes = {name: round(found[f"{name}-bytes"] / 2**20) for name in ("empty", "follower", "log")}
     return found, [
-        f"peak rate of pages: {found['pages-a-second']:.0f} a second; with a follower {found['followed']}, "
-        f"with a frozen one {found['frozen']} of that",
+        f"peak rate of pages: {found['pages-a-second']:.0f} a second; with a follower {found['followed']} "
+        f"± {found['followed-error']}, with a frozen one {found['frozen']} ± {found['frozen-error']} of that",
         f"the follower's memory: {mebibytes['empty']} MiB without data, {mebibytes['follower']} MiB with all",
         f"restore of {found['sessions']} sessions with {mebibytes['log']} MiB of log: {found['seconds']} s",
     ]

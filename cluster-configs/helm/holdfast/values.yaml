@@ -1,9 +1,9 @@
 # See docs/operations/kubernetes.md.
 
 # All objects begin with NAME. That is the release's name, or RELEASE-holdfast for a dependency. Do not change it later.
-# NAME is RELEASE and this.
+# With 'sessions' here, NAME is RELEASE-sessions.
 nameOverride: ""
-# NAME is this.
+# Replaces NAME.
 fullnameOverride: ""
 # For all objects and pods.
 commonLabels: {}
@@ -28,8 +28,9 @@ spread: hosts
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-# Of the nodes' pods. A required 'podAntiAffinity' replaces the chart's, which gives each a machine of its own.
+# Of the nodes' pods.
 podAnnotations: {}
+# Of the nodes' pods. A required 'podAntiAffinity' replaces the chart's, which gives each a machine of its own.
 affinity: {}
 # For so long, a node whose pod is deleted by hand serves until the others can spare it. Keep it below the limits of the platform.
 terminationGracePeriodSeconds: 600

@@ -89,6 +89,10 @@ def chart(cluster: Installation) -> None:
     first = identity()
     cluster.start_application()
     with cluster.visitors.load():
+        expect_helm("upgrade holdfast", CHART, *values)
+        wait_for_eviction(cluster)
+        expect_helm("rollback holdfast")
+        cluster.settle()
         cluster.update_with_a_pod_down(lambda: expect_helm("upgrade holdfast", CHART, *values))
         cluster.tool("upgrade finalize")
         cluster.tool("users remove logouts")
@@ -115,6 +119,10 @@ def chart(cluster: Installation) -> None:
     cluster.restore("--keep-sessions")
 
 
+def wait_for_eviction(cluster: Installation) -> None:
+    wait_for("the first eviction", lambda: cluster.get("statefulset/holdfast")["status"].get("updatedReplicas") == 1)
+
+
 def roll_back(cluster: Installation, values: list[Word]) -> None:
     """Takes back a new setting and a new password. The cluster refuses the earlier password, and Helm must go on."""
     def upgrade(secret: str, *more: str) -> None:
@@ -124,7 +132,7 @@ def roll_back(cluster: Installation, values: list[Word]) -> None:
 
     upgrade("first")
     upgrade("second", "config.limits.expire-slack=60s")
-    wait_for("the first eviction", lambda: cluster.get("statefulset/holdfast")["status"].get("updatedReplicas") == 1)
+    wait_for_eviction(cluster)
     expect_helm("rollback holdfast")
     expect("not rolled back" in cluster.kubectl("logs job/holdfast-rollback"), "the rollback does not report the password")
     upgrade("third")

@@ -19,7 +19,7 @@ step() {
             ready=$((ready + 1))
             [ "$its" = "$revision" ] || old=$pod
         elif [ "$its" = "$revision" ]; then
-            echo "waiting: $pod is not ready"
+            echo "waiting: $pod is not ready; 'kubectl describe pod $pod' and its log say why"
             return
         else
             broken=$pod

@@ -120,7 +120,7 @@ priorityClassName: {{ quote . }}
 {{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
   {{- $context = merge $context (dict "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001) }}
 {{- end }}
-securityContext: {{ mergeOverwrite $context .Values.podSecurityContext | toJson }}
+securityContext: {{ mergeOverwrite $context (default dict .Values.podSecurityContext) | toJson }}
 {{- end }}
 
 {{- define "holdfast.container" -}}

@@ -32,10 +32,12 @@ spec:
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
       serviceAccountName: {{ quote $name }}
+      # Kubernetes would fill this alias itself, and then keep it at a rollback to a chart without the account.
+      serviceAccount: {{ quote $name }}
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromJson $labels)) }}
       {{- $affinity := dict "podAntiAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $apart)) }}
-      affinity: {{ mergeOverwrite $affinity .Values.affinity | toJson }}
+      affinity: {{ mergeOverwrite $affinity (default dict .Values.affinity) | toJson }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
