@@ -3,7 +3,6 @@ import contextlib
 import json
 import os
 import pathlib
-import secrets
 import shutil
 import time
 
@@ -123,11 +122,11 @@ def erasure(folder: pathlib.Path, _: bool) -> None:
         def copies() -> list[str]:
             return cluster.run(f"grep -rl {secret} n1 n2 n3", None).split()
 
-        # Random, so that compression leaves it as it is.
-        secret = secrets.token_hex(8)
+        # Compression leaves it as it is: it repeats nothing, and the field goes on after it.
+        secret = "qzjxkvbwpfgyhmuc"
         cluster.start()
         for subject in "alice", "bob":
-            cluster.tool(f"session create {subject} --field mail={secret if subject == 'alice' else 'b'}")
+            cluster.tool(f"session create {subject} --field mail={secret if subject == 'alice' else 'b'}@example.org")
         wait_until(lambda: sum("snapshots" in path for path in copies()) >= 3, "the field is in no snapshot")
         cluster.tool("session forget alice")
         wait_until(lambda: not copies(), "erased data stays on the disks")
