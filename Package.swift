@@ -85,8 +85,8 @@ let product = """
         HoldfastTLS HoldfastWire Keyspace LogStore NodeBasics NodeData PeerWire RaftCore Routing \
         Sealing Secrets StateMachine TextFiles Transport ArgumentParser Crypto \
         NIOConcurrencyHelpers NIOCore NIOPosix NIOSSL
-    HoldfastProxy: ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire NodeBasics \
-        ProxyCore RaftCore Secrets Transport NIOCore NIOPosix
+    HoldfastProxy: ClusterConfig ClusterStatus Commands HoldfastTLS HoldfastWire Keyspace \
+        NodeBasics ProxyCore RaftCore Secrets Transport NIOCore NIOPosix NIOSSL
     holdfast: Bytes ClusterConfig ClusterStatus Commands Fitness HoldfastAdmin HoldfastClient \
         HoldfastProxy HoldfastWire Keyspace LogStore NodeBasics RaftCore Routing Sealing Secrets \
         StateMachine TextFiles Transport ArgumentParser Logging UnixSignals

@@ -16,12 +16,14 @@ final class TestSocket: ProxySocket {
     var isWritable = true
     var isReading = true
     private(set) var wasReset = false
+    private(set) var isOutputClosed = false
     private var output = ByteBuffer()
 
     init(to node: UInt64 = 0) { self.node = node }
 
     func write(_ bytes: ByteBuffer) { output.writeImmutableBuffer(bytes) }
     func flush() {}
+    func closeOutput() { isOutputClosed = true }
     func close() { delegate = nil }
     func reset() { (delegate, wasReset) = (nil, true) }
 

@@ -21,6 +21,7 @@ import growth  # noqa: E402
 import latency  # noqa: E402
 import logins  # noqa: E402
 import memory  # noqa: E402
+import others  # noqa: E402
 import pipelines  # noqa: E402
 import real  # noqa: E402
 import snapshots  # noqa: E402
@@ -65,7 +66,7 @@ def parse():
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
     modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth,
-               freeze, counts, real, backups)
+               freeze, counts, real, backups, others)
     for module in modules:
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     parser.add_argument("--against", type=lambda text: pathlib.Path(text).absolute())

@@ -155,6 +155,11 @@ class Cluster(Nodes):
         raise Failed(f"the leaders are not balanced after {4 * START_SECONDS} s")
 
 
+def proxy(cluster: Cluster, port: int, *options: str) -> Process:
+    command = [cluster.binaries / "holdfast", "proxy", "--config", cluster.work / cluster.config, "--listen", port, *options]
+    return Process(cluster.work, port, list(map(str, command))).wait()
+
+
 class SingleNode(Cluster):
     """One node with the settings of the three, on other ports."""
 

@@ -28,6 +28,9 @@ struct ClientSetup {
         fileprivate(set) var hasLostWatch = false
         /// Whether a command was refused, so that EXEC runs none.
         fileprivate(set) var hasFailed = false
+        /// With an old Redis: its side and its first key, and whether that side has got the MULTI.
+        fileprivate(set) var owner: (side: Side, prefix: String)?
+        fileprivate(set) var hasBegun = false
 
         var isOpen: Bool { queued != nil }
         var isEmpty: Bool { !isOpen && watches.isEmpty && !hasLostWatch }
@@ -41,21 +44,28 @@ struct ClientSetup {
         }
     }
 
-    /// The requests that restore the setup. A lost WATCH is among them, because its keys decide
-    /// which group knows whether an EXEC has run.
-    var requests: [ByteBuffer] {
+    private var settingsWithoutLogin: [ByteBuffer] {
+        Array(settings.dropFirst(credentials == nil ? 0 : 1))
+    }
+
+    /// The requests that restore the setup at the old Redis. Before Redis 6, AUTH takes no name.
+    func othersRequests(withLogin: Bool) -> [ByteBuffer] {
+        guard withLogin, let credentials else { return settingsWithoutLogin }
+        let login = .words("AUTH") + [credentials.user, credentials.password].compactMap(\.self)
+        return [ByteBuffer(request: login)] + settingsWithoutLogin
+    }
+
+    /// The requests that restore the setup at a node. A lost WATCH is among them, because its keys
+    /// decide which group knows whether an EXEC has run.
+    func requests(withLogin: Bool) -> [ByteBuffer] {
+        let settings = withLogin ? settings : settingsWithoutLogin
         guard !transaction.isEmpty else { return settings }
         return settings + transaction.watches
             + (transaction.queued.map { [ByteBuffer(staticString: "MULTI\r\n")] + $0 } ?? [])
     }
 
     private var encodedSettings: [ByteBuffer] {
-        var lines: [[[UInt8]]] = []
-        if let credentials {
-            lines.append(
-                .words("AUTH") + (credentials.user.map { [$0] } ?? []) + [credentials.password]
-            )
-        }
+        var lines = credentials.map { [$0.request] } ?? []
         if version != .two || application != nil {
             lines.append(
                 .words("HELLO", "\(version.rawValue)")
@@ -90,6 +100,7 @@ struct ClientSetup {
 
     /// Returns a copy: a slice would keep a whole read buffer.
     private mutating func keep(_ request: ProxyRequest) -> ByteBuffer? {
+        guard request.side == .sessions else { return nil }
         transaction.byteCount += request.byteCount + 64
         return request.bytes.map { ByteBuffer(bytes: $0.readableBytesView) }
     }
@@ -115,4 +126,24 @@ struct ClientSetup {
     mutating func linkEnded() {
         if !transaction.watches.isEmpty { transaction.hasLostWatch = true }
     }
+
+    mutating func claimTransaction(for side: Side, by prefix: String) {
+        transaction.owner = (side, prefix)
+    }
+
+    mutating func noteBegun() { transaction.hasBegun = true }
+
+    /// Call this when the old Redis has forgotten the transaction, which is not restored.
+    mutating func loseTransaction() {
+        if transaction.isOpen {
+            transaction.hasFailed = true
+        } else {
+            transaction.hasLostWatch = true
+        }
+        transaction.hasBegun = false
+    }
+}
+
+extension Credentials {
+    var request: [[UInt8]] { .words("AUTH") + [user ?? Array("default".utf8), password] }
 }

@@ -34,6 +34,11 @@ package enum ProxyLimits {
     /// receipts for a limited number of senders.
     static let unnumberedTicks = 20
 
+    /// How often the old Redis is asked, and when it counts as silent: later than most of its
+    /// pauses end, and before the three seconds that a client should wait for a session.
+    static let oldRedisPulseTicks = 10
+    static let oldRedisSilentTicks = 40
+
     /// Beyond so many numbered writes without a reply, clients send one at a time. A group keeps
     /// their receipts, and searches them for each write.
     package static let openWritesMax = 1_024
@@ -48,6 +53,7 @@ package enum ProxyLimits {
     /// About the memory of a link with TLS. Stalled ones are replaced only up to half of all
     /// memory.
     static let linkBytes = 96 * 1024
+    static let plainLinkBytes = 16 * 1024
     /// Idle links count toward the nodes' `limits.clients`.
     static let idleLinkTicks = 1_200
 
@@ -61,6 +67,8 @@ package enum ProxyLimits {
     static let requestOverheadBytes = 384
     /// A larger reply is passed on as it arrives, and cannot be replaced by another node's.
     static let replyBytesMax = 1024 * 1024
+    /// The limit for a reply that cannot be passed on so. Redis has the same for a subscriber.
+    static let wholeReplyBytesMax = 32 * 1024 * 1024
     /// See `ProxyMemory`.
     static let heldBytesMax = 256 * 1024 * 1024
     static let smallBytes = 48 * 1024
@@ -71,4 +79,10 @@ package enum ProxyLimits {
 
     /// The nodes know their `limits.value-bytes`, and refuse a larger argument themselves.
     static let requests = RequestLimits(argumentBytesMax: RequestLimits().requestBytesMax)
+    /// `wholeReplyBytesMax` bounds a list of keys.
+    static let listings = RequestLimits(
+        argumentBytesMax: 1 << 30,
+        argumentsMax: 1 << 30,
+        requestBytesMax: 1 << 30
+    )
 }

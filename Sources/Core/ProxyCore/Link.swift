@@ -1,4 +1,4 @@
-// A connection to a node's standalone port, which serves one client at a time.
+// A connection to a node's standalone port or to the old Redis, which serves one client at a time.
 //
 // The proxy's own requests, which log in and restore a client's setup, come first. The client's are
 // sent only after their replies: they must not run as another user, or outside their transaction.
@@ -8,6 +8,7 @@ import HoldfastWire
 import NIOCore
 
 final class Link: SocketDelegate {
+    /// 0 for the old Redis.
     let node: UInt64
     /// In milliseconds.
     let createdAt: UInt64
@@ -28,6 +29,7 @@ final class Link: SocketDelegate {
     private(set) var socket: (any ProxySocket)?
 
     private unowned let proxy: Proxy
+    private let oldRedis: OldRedis?
     private var isOpen = false
     private var isCounted = false {
         didSet { proxy.pool.lentCount += (isCounted ? 1 : 0) - (oldValue ? 1 : 0) }
@@ -37,23 +39,46 @@ final class Link: SocketDelegate {
     private var unsent: [ByteBuffer] = []
     /// For each of its requests without a reply, whether it restores a client's setup.
     private var expected = CircularBuffer<Bool>(initialCapacity: 1)
+    /// Whether the client's requests need not wait for that reply.
+    private var isAhead = false
 
     init(to address: Pulse.Member, _ proxy: Proxy) {
-        (node, createdAt, self.proxy) = (address.id, proxy.checkedAt, proxy)
+        (node, createdAt, self.proxy, oldRedis) = (address.id, proxy.checkedAt, proxy, nil)
         socket = proxy.host.connect(to: address, for: self)
-        proxy.memory.linkCount += 1
+        proxy.memory.linkBytes += memoryBytes
         logIn()
     }
 
-    var isReady: Bool { isOpen && expected.isEmpty }
+    init(to redis: OldRedis, for client: ProxyClient, _ proxy: Proxy) {
+        (node, createdAt, self.proxy, oldRedis, self.client) = (0, 0, proxy, redis, client)
+        socket = redis.connect(self)
+        proxy.memory.linkBytes += memoryBytes
+        logIn()
+    }
+
+    private var memoryBytes: Int { oldRedis?.linkBytes ?? ProxyLimits.linkBytes }
+    var isReady: Bool { isOpen && (expected.isEmpty || isAhead) }
     var bufferedBytes: Int { scanner.bufferedBytes }
 
     func lend(to client: ProxyClient, with setup: [ByteBuffer]) {
         (self.client, isCounted, usedAt) = (client, true, proxy.ticks)
         guard setup != keptSetup else { return }
         clear()
-        isChanged = !setup.isEmpty
-        send(setup, isClients: true)
+        restore(setup)
+    }
+
+    /// Sends requests that the client has sent before, and whose replies it has.
+    func restore(_ requests: [ByteBuffer]) {
+        if !requests.isEmpty { isChanged = true }
+        send(requests, isClients: true)
+    }
+
+    /// Begins a transaction at the old Redis. That spares a round trip, and is safe because Redis
+    /// refuses no MULTI of a client whose next command it would run.
+    func beginAhead() {
+        socket?.write(ByteBuffer(staticString: "MULTI\r\n"))
+        expected.append(true)
+        isAhead = true
     }
 
     /// Call this when the link can serve no other client anymore.
@@ -61,8 +86,7 @@ final class Link: SocketDelegate {
 
     func tick() {
         guard isCounted, proxy.ticks - usedAt >= ProxyLimits.patienceTicks else { return }
-        let hasRoom = 2 * proxy.memory.linkCount * ProxyLimits.linkBytes < ProxyLimits.heldBytesMax
-        if hasRoom, proxy.pool.exemptsStalledLink() { isCounted = false }
+        if proxy.memory.hasRoomForLinks, proxy.pool.exemptsStalledLink() { isCounted = false }
     }
 
     /// Returns the link to the pool. With `setup`, its client may come back.
@@ -82,7 +106,8 @@ final class Link: SocketDelegate {
     }
 
     private func logIn() {
-        if let login = proxy.loginRequest { send([login], isClients: false) }
+        let login = oldRedis == nil ? proxy.loginRequest : oldRedis?.loginRequest
+        if let login { send([login], isClients: false) }
     }
 
     private func send(_ requests: [ByteBuffer], isClients: Bool) {
@@ -94,7 +119,7 @@ final class Link: SocketDelegate {
 
     func drop() {
         (client, isCounted) = (nil, false)
-        if socket != nil { proxy.memory.linkCount -= 1 }
+        if socket != nil { proxy.memory.linkBytes -= memoryBytes }
         socket.take()?.reset()
     }
 
@@ -108,7 +133,7 @@ final class Link: SocketDelegate {
     }
 
     func received(_ bytes: inout ByteBuffer) {
-        proxy.ranking.received(from: node)
+        if oldRedis == nil { proxy.ranking.received(from: node) }
         usedAt = proxy.ticks
         let client = client
         defer { client?.advance() }
@@ -121,6 +146,12 @@ final class Link: SocketDelegate {
         let limit = proxy.memory.isShort ? ProxyLimits.smallBytes : ProxyLimits.replyBytesMax
         guard isReady, scanner.bufferedBytes > (isStreaming ? 0 : limit), let client = self.client
         else { return }
+        if !isStreaming, let others = client.others, others.needsWholeReply {
+            guard scanner.bufferedBytes > ProxyLimits.wholeReplyBytesMax || proxy.memory.isFull
+            else { return }
+            let reason = "has sent more keys than the proxy can hold: use SCAN"
+            return oldRedis == nil ? closed(because: reason) : others.abandon(reason)
+        }
         let part = scanner.takePart()
         if !isStreaming { (isStreaming, isInMessage) = (true, client.isMessage(part)) }
         if isInMessage { client.write(part) } else { client.pass(part) }
@@ -132,15 +163,21 @@ final class Link: SocketDelegate {
         isStreaming = false
         guard !isMessage else { return client?.write(reply) ?? () }
         guard let isClients = expected.popFirst() else {
-            guard let client, client.hasRequestsInFlight else {
-                return closed(because: "replies: \(received?.text ?? "without a request")")
+            let others = oldRedis == nil ? nil : client?.others
+            if let client, others?.hasRequestsInFlight ?? client.hasRequestsInFlight {
+                return client.take(reply, received)
             }
-            return client.take(reply, received)
+            // As after MONITOR.
+            if others?.hasMessages == true { return client?.write(reply) ?? () }
+            return closed(because: "replies: \(received?.text ?? "without a request")")
         }
+        isAhead = false
         guard let error = received else { return }
-        // The client logs in again, and sees the error itself.
+        if let others = client?.others, oldRedis != nil {
+            return others.abandon("refuses the connection's setup: \(error.text)")
+        }
         if isClients, !error.isTooManyClients, !["UNAVAILABLE", "OVERLOADED"].contains(error.code) {
-            client?.close()
+            client?.setupWasRefused(error)
         }
         if !isClients, error.isDenial {
             proxy.refused(at: node, "refuses the proxy's login: \(error.text)")
@@ -154,7 +191,11 @@ final class Link: SocketDelegate {
         // The older connection for pulses may still work, as after a change of keys.
         if !isOpen { proxy.refused(at: node, reason) }
         guard let client else { return drop() }
-        client.leaveNode(.brokenLink, reason)
+        if oldRedis == nil {
+            client.leaveNode(.brokenLink, reason)
+        } else {
+            client.others?.linkEnded(reason)
+        }
         client.advance()
     }
 }

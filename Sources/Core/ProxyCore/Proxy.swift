@@ -11,6 +11,8 @@ package final class Proxy {
     /// The user as whom each link logs in, before its client does.
     package var login: (name: String, password: String)?
     package internal(set) var counts = ProxyCounts()
+    /// Gets all that is no session. Set it before the first client.
+    package var oldRedis: OldRedis?
     unowned let host: any ProxyHost
     let reader: RequestReader
     let pool: LinkPool
@@ -74,6 +76,7 @@ package final class Proxy {
         ranking.ticks += 1
         standings.removeAll(keepingCapacity: true)
         pool.tick()
+        oldRedis?.tick()
         var isWaiting = false
         for client in clients where client.tick() { isWaiting = true }
         clients.removeAll(where: \.isClosed)
@@ -92,6 +95,7 @@ package final class Proxy {
         for client in clients { client.close() }
         pool.dropIdle { _ in true }
         for link in pulseLinks { link.close() }
+        oldRedis?.closed(because: "is no longer used")
     }
 
     // MARK: Nodes
@@ -254,5 +258,10 @@ package struct ProxyCounts: Sendable {
     package var unknownOutcomes = 0
     /// Times that a client has got no reply for `patienceTicks`.
     package var pauses = 0
+    /// Requests that the old Redis has got, and that it has failed. Sessions count as they arrive.
+    package var othersRequests = 0
+    package var othersFailures = 0
+    package var sessionRequests = 0
+    package var mixedRequests = 0
     package var moves: [Move: Int] = [:]
 }

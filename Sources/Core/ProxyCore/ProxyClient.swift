@@ -11,12 +11,14 @@ import StateMachine
 
 package final class ProxyClient: SocketDelegate {
     let id: UInt64
-    private unowned let proxy: Proxy
+    unowned let proxy: Proxy
     /// `nil` once the client is closed.
     private var socket: (any ProxySocket)?
     private var link: Link?
-    private var table = RequestTable()
-    private var setup = ClientSetup()
+    /// `nil` without an old Redis.
+    private(set) var others: OthersSide?
+    var table = RequestTable()
+    var setup = ClientSetup()
     private var presence = Presence()
 
     /// The count of replies after the last write that was late. It may wait again, and its client
@@ -27,7 +29,7 @@ package final class ProxyClient: SocketDelegate {
     /// For how long it has not read.
     private var blockedTicks = 0
     /// The latest node that has failed since then, and the pause before the next attempt.
-    private var failure: (node: UInt64, reason: String, pause: Range<Int>)?
+    private(set) var failure: (node: UInt64, reason: String, pause: Range<Int>)?
 
     private var hasUnflushedReplies = false
     /// The bytes of replies since the socket was last writable.
@@ -37,12 +39,22 @@ package final class ProxyClient: SocketDelegate {
 
     init(_ id: UInt64, _ socket: any ProxySocket, _ proxy: Proxy) {
         (self.id, self.socket, self.proxy) = (id, socket, proxy)
+        others = proxy.oldRedis.map { OthersSide($0, self, proxy) }
     }
 
     var isClosed: Bool { socket == nil }
-    var hasRequestsInFlight: Bool { table.sentCount > 0 }
+    /// Whether a node has some.
+    var hasRequestsInFlight: Bool { table.lastSent?.side == .sessions }
     var isIdle: Bool { table.isEmpty && table.unparsedBytes == 0 }
-    private var isSubscriber: Bool { !setup.subscriptions.isEmpty }
+    private var isSubscriber: Bool { others == nil && !setup.subscriptions.isEmpty }
+    /// Whether the old Redis has all requests. They may block, and the proxy sets them no limit.
+    private var isAtOldRedis: Bool {
+        others?.hasRequestsInFlight == true && table.nextToSend == nil && table.hasCapacity
+    }
+    /// If the proxy logs in to the nodes, a client's login is for the old Redis.
+    private var nodeSetup: [ByteBuffer] {
+        setup.requests(withLogin: others == nil || proxy.login == nil)
+    }
 
     // MARK: Events
 
@@ -76,19 +88,22 @@ package final class ProxyClient: SocketDelegate {
     func tick() -> Bool {
         guard let socket else { return false }
         let input: Presence.Input =
-            !table.isEmpty ? .waiting(answered: table.answeredCount) : isIdle ? .none : .partial
+            isIdle
+            ? .none
+            : table.isEmpty || isAtOldRedis ? .partial : .waiting(answered: table.answeredCount)
         let wasStalled = presence.isStalled
         presence.tick(input, isReading: socket.isReading, patience: ProxyLimits.patienceTicks)
         if presence.isStalled, !wasStalled { proxy.counts.pauses += 1 }
         checkReader(socket)
         checkNode()
+        others?.tick()
         if table.isEmpty { shareLink() }
         link?.tick()
         guard !isIdle || countedBytes > 0 || !socket.isReading else { return false }
         let waited = table.first.map { proxy.ticks - max($0.tick, progressTick) } ?? 0
         if hasRequestsInFlight, let first = table.first { checkAttempt(of: first) }
         advance()
-        return waited >= ProxyLimits.quickPulseTicks
+        return waited >= ProxyLimits.quickPulseTicks && table.first?.side != .others
     }
 
     private func checkReader(_ socket: any ProxySocket) {
@@ -119,18 +134,22 @@ package final class ProxyClient: SocketDelegate {
     /// Does all that can be done now.
     func advance() {
         proxy.checkForPause()
-        var hasSent = false
-        while socket != nil, !presence.hasGivenUp, parseNext() || startNext(&hasSent) {}
-        if hasSent { link?.socket?.flush() }
+        let sentBefore = table.sentCount
+        while socket != nil, !presence.hasGivenUp, parseNext() || startNext() {}
+        if table.sentCount > sentBefore {
+            (hasRequestsInFlight ? link : others?.link)?.socket?.flush()
+        }
         defer { proxy.pool.serveWaiting() }
         guard let socket else { return }
         if presence.hasGivenUp { refuseAll() }
         if presence.hasInputEnded, table.isEmpty { return close() }
+        if presence.hasInputEnded, isAtOldRedis { others?.inputEnded() }
         if hasUnflushedReplies { socket.flush() }
         hasUnflushedReplies = false
         if socket.isWritable { unreadBytes = 0 }
         if table.isEmpty { shareLink() }
         link?.socket?.isReading = socket.isWritable
+        others?.link?.socket?.isReading = socket.isWritable
         countMemory()
         let verdict = proxy.memory.verdict(
             on: id,
@@ -155,12 +174,11 @@ package final class ProxyClient: SocketDelegate {
 
     // MARK: Requests
 
-    private func parseNext() -> Bool {
+    func parseNext() -> Bool {
         guard let (parsed, tick) = table.parse() else { return false }
         switch parsed {
         case .request(let frame):
-            let whole = proxy.scripts.withText(frame) ?? frame
-            table.append(ProxyRequest(whole, proxy.reader, setup.seenMarks, tick: tick))
+            table.append(others?.request(for: frame, tick: tick) ?? request(for: frame, tick: tick))
         case .tooLarge(let text): table.append(.init(refusing: text, closes: false, tick: tick))
         case .protocolError(let text): table.append(.init(refusing: text, closes: true, tick: tick))
         case .webRequest:
@@ -171,14 +189,21 @@ package final class ProxyClient: SocketDelegate {
         return true
     }
 
+    /// Returns a request for a node.
+    func request(for frame: RequestFrame, tick: Int) -> ProxyRequest {
+        let whole = proxy.scripts.withText(frame) ?? frame
+        return ProxyRequest(whole, proxy.reader, setup.seenMarks, tick: tick)
+    }
+
     /// Sends or answers the first waiting request. Returns `false` if it must wait.
-    private func startNext(_ hasSent: inout Bool) -> Bool {
+    private func startNext() -> Bool {
         guard let request = table.nextToSend, let first = table.first, socket?.isWritable == true
         else { return false }
         // A request in flight may begin or end the transaction.
-        if request === first || first.isQueued {
+        if table.lastSent?.isQueued != false {
             request.place(inTransaction: setup.transaction.isOpen)
         }
+        if let isStarted = others?.start(request) { return isStarted }
         let isOverdue = request.isOverdue(at: proxy.ticks, progress: progressTick)
         if request !== first {
             guard !isOverdue, request.mayFollow(first), proxy.isNumbering || request.isRepeatable
@@ -200,7 +225,6 @@ package final class ProxyClient: SocketDelegate {
             }
         }
         send(request, on: link)
-        hasSent = true
         return true
     }
 
@@ -215,63 +239,15 @@ package final class ProxyClient: SocketDelegate {
         table.noteSent()
     }
 
-    /// Answers the first request if no node must see it.
-    private func answerLocally(_ request: ProxyRequest) -> Bool {
-        let transaction = setup.transaction
-        switch request.kind {
-        case .refused(let error, let closes):
-            answer(RESPValue(error))
-            if closes { close() }
-        case .quit:
-            answer(.ok)
-            close()
-        case .exec
-        where !request.isInDoubt && (transaction.hasFailed || transaction.hasLostWatch):
-            answer(transaction.hasFailed ? RESPValue(.failedTransaction) : .nullArray)
-            // The node still has the transaction.
-            releaseLink()
-        default: return false
-        }
-        return true
-    }
-
-    /// Answers a client that has closed after its requests had waited. It may still read.
-    private func refuseAll() {
-        if hasRequestsInFlight { leaveNode(nil, "") }
-        while !table.isEmpty || parseNext(), let request = table.first {
-            refuse(request, "the connection is closing, and the request has waited")
-        }
-    }
-
-    private func refuse(_ request: ProxyRequest, _ cause: String, detail: String = "") {
-        let advice = detail.isEmpty ? "" : " (\(detail.prefix { $0 != ";" }))"
-        let notDone = ErrorReply.notDone("UNAVAILABLE \(cause)", advice: advice)
-        answer(RESPValue(request.isInDoubt ? .unknown(cause, detail: detail) : notDone))
-    }
-
-    private func giveUp(_ request: ProxyRequest) {
-        var problems = proxy.problems
-        if let (node, reason, _) = failure, !problems.contains("node \(node) \(reason)") {
-            problems.append("node \(node) \(reason)")
-        }
-        proxy.counts.failures += 1
-        if request.isInDoubt { proxy.counts.unknownOutcomes += 1 }
-        let detail = problems.joined(separator: ", ")
-        refuse(request, "the proxy has found no node that serves the request", detail: detail)
-        switch request.kind {
-        // The requests behind it would run in another database, or outside their transaction.
-        case .setup: close()
-        case .exec: releaseLink()
-        default: break
-        }
-    }
-
     // MARK: Replies
 
     /// Takes a reply to the first request.
     func take(_ reply: ByteBuffer, _ received: ErrorReply?) {
         guard let request = table.first, let frame = request.frame else { return }
         guard let received else {
+            guard let reply = others == nil ? reply : others?.complete(reply, to: request) else {
+                return
+            }
             pass(reply)
             proxy.scripts.record(frame, proxy.reader.secrets)
             if case .subscribe = request.kind, !setup.subscriptions.confirm(reply, to: frame) {
@@ -281,8 +257,11 @@ package final class ProxyClient: SocketDelegate {
             switch request.kind {
             // The proxy's own login must be restored.
             case .setup(.reset): releaseLink()
+            case .setup(.transaction): break
+            case .subscribe where others != nil: break
+            case .setup: others?.setupChanged(at: request.side)
             case .subscribe where isSubscriber: link?.dedicate()
-            case .subscribe: releaseLink(keeping: setup.requests)
+            case .subscribe: releaseLink(keeping: nodeSetup)
             default: break
             }
             return
@@ -294,6 +273,7 @@ package final class ProxyClient: SocketDelegate {
         pass(error == received ? reply : ByteBuffer(string: "-\(error.text)\r\n"))
         removeFirst(isRefused: true)
         if case .setup = request.kind { link?.isUncertain = true }
+        if request.side == .others, error.code == "NOAUTH" { others?.loginWasDemanded() }
     }
 
     private func repeatElsewhere(_ request: ProxyRequest, after error: ErrorReply) {
@@ -323,7 +303,7 @@ package final class ProxyClient: SocketDelegate {
         write(bytes)
     }
 
-    private func answer(_ reply: RESPValue) {
+    func answer(_ reply: RESPValue) {
         var writer = ReplyWriter(buffer: ByteBuffer(), version: setup.version)
         writer.value(reply)
         write(writer.buffer)
@@ -347,9 +327,15 @@ package final class ProxyClient: SocketDelegate {
 
     private func readyLink() -> Link? {
         if link == nil, failure?.pause.contains(proxy.ticks) != true {
-            link = proxy.link(for: self, with: setup.requests, avoiding: failure?.node)
+            link = proxy.link(for: self, with: nodeSetup, avoiding: failure?.node)
         }
         return link?.isReady == true ? link : nil
+    }
+
+    /// Sends the MULTI that the proxy has answered. A new link gets it with the setup.
+    func beginTransaction() {
+        link?.restore([ByteBuffer(staticString: "MULTI\r\n")])
+        setup.noteBegun()
     }
 
     private func checkNode() {
@@ -373,7 +359,7 @@ package final class ProxyClient: SocketDelegate {
         // It would miss messages, or a part of its reply.
         guard !isSubscriber, !link.isStreaming else { return close() }
         if hasRequestsInFlight, proxy.unreadyReason == nil { table.first?.setbacks += 1 }
-        table.linkEnded()
+        if hasRequestsInFlight { table.linkEnded() }
         setup.linkEnded()
         // After a judgment the next node is known to be better.
         let isJudged = cause == .silent || cause == .unready
@@ -384,10 +370,10 @@ package final class ProxyClient: SocketDelegate {
     private func shareLink() {
         guard link != nil, proxy.pool.wantsIdleLinks, !isSubscriber, setup.transaction.isEmpty
         else { return }
-        releaseLink(keeping: setup.requests)
+        releaseLink(keeping: nodeSetup)
     }
 
-    private func releaseLink(keeping setup: [ByteBuffer]? = nil) {
+    func releaseLink(keeping setup: [ByteBuffer]? = nil) {
         guard let link = link.take() else { return }
         guard !hasRequestsInFlight, !isSubscriber, link.isReady, link.bufferedBytes == 0 else {
             return link.drop()
@@ -399,6 +385,7 @@ package final class ProxyClient: SocketDelegate {
     func close(discarding: Bool = false) {
         guard let socket = socket.take() else { return }
         releaseLink()
+        others?.dropLink()
         for request in table.requests { proxy.closeNumber(of: request) }
         (table, setup, unreadBytes) = (RequestTable(), ClientSetup(), 0)
         countMemory()
@@ -408,7 +395,7 @@ package final class ProxyClient: SocketDelegate {
     }
 
     private func countMemory() {
-        let replyBytes = unreadBytes + (link?.bufferedBytes ?? 0)
+        let replyBytes = unreadBytes + (link?.bufferedBytes ?? 0) + (others?.heldBytes ?? 0)
         let bytes = table.memoryBytes + setup.transaction.byteCount + 2 * replyBytes
         proxy.count(growth: bytes - countedBytes)
         countedBytes = bytes

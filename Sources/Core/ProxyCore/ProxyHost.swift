@@ -3,6 +3,8 @@
 //     client -> `ProxyClient` -> `Link` -> a node's standalone port
 //               when is a request     |
 //               sent, and again?      `NodeRanking` <- `PulseLink`, one to each node
+//                     |
+//               `OthersSide` -> `Link` -> the `OldRedis`, for what the `Router` finds no session
 //
 // The module must never read a clock, draw a random number except from its secrets, or depend on
 // the order of a dictionary. A host must not call back from within a call to it.
@@ -26,6 +28,8 @@ package protocol ProxySocket: AnyObject {
     var isReading: Bool { get set }
     func write(_ bytes: ByteBuffer)
     func flush()
+    /// Closes the sending side after the written bytes.
+    func closeOutput()
     /// Closes after the written bytes. The delegate gets no further call.
     func close()
     /// Does the same at once, and discards the bytes that the kernel has not delivered.

@@ -12,13 +12,14 @@ struct ProxyMemory {
     enum Verdict { case read, wait, close }
 
     var clientBytes = 0
-    var linkCount = 0
+    var linkBytes = 0
     /// `since` is the tick from which the proxy has waited for the rest of its request.
     private var turn: (client: UInt64, since: Int)?
     /// It must not get the next turn before the others have asked, which they do at a tick.
     private var lastTurn: (client: UInt64, end: Int)?
 
-    var bytes: Int { clientBytes + linkCount * ProxyLimits.linkBytes }
+    var bytes: Int { clientBytes + linkBytes }
+    var hasRoomForLinks: Bool { 2 * linkBytes < ProxyLimits.heldBytesMax }
     var isShort: Bool { bytes > ProxyLimits.heldBytesMax }
     var isFull: Bool { bytes > ProxyLimits.heldBytesMax + ProxyLimits.heldBytesMax / 4 }
 

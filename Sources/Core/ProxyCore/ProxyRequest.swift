@@ -5,6 +5,9 @@ import HoldfastWire
 import Keyspace
 import NIOCore
 
+/// Holdfast, or the application's old Redis.
+enum Side { case sessions, others }
+
 final class ProxyRequest {
     enum Kind {
         /// Changes nothing that a second attempt could change again.
@@ -45,9 +48,23 @@ final class ProxyRequest {
     /// The mark that the client had seen when it sent this save (`SeenMarks`).
     private(set) var seenMark: UInt64?
 
+    var route = Route.sessions(key: 0)
+    /// Where it goes, or is in flight.
+    var side = Side.sessions
+    /// Whether the old Redis has got it.
+    var wasSent = false
+    /// Whether it may have a login that is not for this side.
+    var hidesLogin = false
+    var listing: Listing?
+
     init(refusing text: String, closes: Bool, tick: Int) {
         (frame, needsSeed, self.tick) = (nil, false, tick)
         kind = .refused(ErrorReply(text), closes: closes)
+    }
+
+    /// Creates a request that the proxy need not understand.
+    init(_ frame: RequestFrame, as kind: Kind, tick: Int) {
+        (self.frame, self.kind, needsSeed, self.tick) = (frame, kind, false, tick)
     }
 
     init(_ frame: RequestFrame, _ reader: RequestReader, _ marks: SeenMarks, tick: Int) {
@@ -65,10 +82,53 @@ final class ProxyRequest {
     /// The request for a node; `nil` for a refused one.
     var bytes: ByteBuffer? {
         let mark = awaitsMark ? 0 : seenMark
-        guard envelope != nil || mark != nil else { return frame?.bytes }
+        guard envelope != nil || mark != nil else { return withoutHiddenLogin ?? nodeLogin }
         return frame?.bytes(
             after: (envelope?.onceArguments ?? []) + (mark.map(SeenMarks.arguments) ?? [])
         )
+    }
+
+    /// Nodes without users accept any login that has a name, as one for the old Redis may lack.
+    private var nodeLogin: ByteBuffer? {
+        guard route == .either, case .setup(.authenticate(let login)) = kind else {
+            return frame?.bytes
+        }
+        return ByteBuffer(request: login.request)
+    }
+
+    /// `nil` unless it is a HELLO whose login is hidden.
+    var withoutHiddenLogin: ByteBuffer? {
+        guard hidesLogin, hasLogin, case .setup(.hello(let hello)) = kind, let frame else {
+            return nil
+        }
+        let name = hello.name.map { .words("SETNAME") + [$0] } ?? [[UInt8]]()
+        return ByteBuffer(request: [frame.bytes(0), frame.bytes(1)] + name)
+    }
+
+    var hasLogin: Bool {
+        switch kind {
+        case .setup(.authenticate): true
+        case .setup(.hello(let hello)): hello.credentials != nil
+        default: false
+        }
+    }
+
+    var needsNode: Bool { if case .sessions = route { true } else { route == .search } }
+
+    /// The argument that has decided its route.
+    var key: Int {
+        switch route {
+        case .sessions(let key), .others(let key): key
+        default: 0
+        }
+    }
+
+    /// Whether it must go to the side that has the transaction.
+    var isInTransaction: Bool {
+        switch kind {
+        case .queued, .exec, .setup(.transaction(.watch)), .setup(.transaction(.multi)): true
+        default: false
+        }
     }
 
     private static func kind(
@@ -133,6 +193,7 @@ final class ProxyRequest {
     /// A change of the setup is repeated after OVERLOADED too: the requests behind it would run in
     /// another database, or outside their transaction.
     func finalError(after received: ErrorReply) -> ErrorReply? {
+        guard side == .sessions else { return received }
         let (error, seemsDecided) = received.withoutCode
         // An error without the wanted code is from the connection, which knows of no repeat.
         if seemsDecided, envelope?.wantsCode != true || error != received, !error.isTooManyClients {
@@ -161,10 +222,13 @@ final class ProxyRequest {
     }
 
     /// Whether it may be in flight behind `other`. If both are sent again, a read must not see a
-    /// later write, and a write without a receipt must not undo one.
+    /// later write, and a write without a receipt must not undo one. The old Redis gets none again.
     func mayFollow(_ other: ProxyRequest) -> Bool {
         switch (other.kind, kind) {
+        case _ where side != other.side || route == .search || other.route == .search: false
         case (.read, .read), (.queued, .queued): true
+        case (.loneWrite, .loneWrite), (.loneWrite, .read), (.read, .loneWrite), (.queued, .exec):
+            side == .others
         case (.write, .write), (.timeout, .timeout): other.isRepeatable
         default: false
         }

@@ -23,6 +23,7 @@ struct RequestTable {
     var first: ProxyRequest? { requests.first }
     var isEmpty: Bool { requests.isEmpty }
     var unparsedBytes: Int { parser.bufferedBytes }
+    var lastSent: ProxyRequest? { sentCount > 0 ? requests[offset: sentCount - 1] : nil }
     var nextToSend: ProxyRequest? { sentCount < requests.count ? requests[offset: sentCount] : nil }
 
     var hasCapacity: Bool {

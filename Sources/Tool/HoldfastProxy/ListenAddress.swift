@@ -14,6 +14,8 @@ package enum ListenAddress: Sendable, CustomStringConvertible {
     case loopback(host: String, port: Int)
     case socket(path: String)
 
+    package static let usual = loopback(host: "127.0.0.1", port: 6379)
+
     /// Parses a port, `HOST:PORT`, or a path with a slash.
     package init(_ text: String) throws(ListenError) {
         guard !text.utf8.contains(UInt8(ascii: "/")) else {

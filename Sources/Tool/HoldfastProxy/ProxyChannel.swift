@@ -1,5 +1,6 @@
-// Connects a channel, to a client or to a node, with its `SocketDelegate`.
+// Connects a channel, to a client or to a server, with its `SocketDelegate`.
 
+import HoldfastTLS
 import NIOCore
 import ProxyCore
 import Transport
@@ -12,11 +13,15 @@ final class ProxyChannel: ChannelInboundHandler, ProxySocket, @unchecked Sendabl
     var delegate: (any SocketDelegate)?
     /// Runs when a client's channel has become active.
     var onActive: ((ProxyChannel) -> Void)?
+    private var endReason = "has closed the connection"
+    /// Small writes are joined, because each costs more than a copy.
+    private var unwritten: ByteBuffer?
     private var channel: (any Channel)?
     private var context: ChannelHandlerContext?
 
     /// The time for a client to read its last replies.
     private static let closeTimeout = TimeAmount.seconds(10)
+    private static let joinedBytesMax = 8 * 1024
 
     var isWritable: Bool { channel?.isWritable ?? false }
 
@@ -28,13 +33,37 @@ final class ProxyChannel: ChannelInboundHandler, ProxySocket, @unchecked Sendabl
         }
     }
 
-    func write(_ bytes: ByteBuffer) { context?.write(NIOAny(bytes), promise: nil) }
-    func flush() { context?.flush() }
+    func write(_ bytes: ByteBuffer) {
+        let isSmall = bytes.readableBytes + (unwritten?.readableBytes ?? 0) <= Self.joinedBytesMax
+        if isSmall {
+            unwritten.setOrWriteImmutableBuffer(bytes)
+        } else {
+            writeJoined()
+            context?.write(NIOAny(bytes), promise: nil)
+        }
+    }
+
+    private func writeJoined() {
+        if let bytes = unwritten.take() { context?.write(NIOAny(bytes), promise: nil) }
+    }
+
+    func flush() {
+        writeJoined()
+        context?.flush()
+    }
+
+    func closeOutput() {
+        guard let channel else { return }
+        channel.writeAndFlush(ByteBuffer()).whenSuccess {
+            channel.close(mode: .output, promise: nil)
+        }
+    }
 
     func close() {
         delegate = nil
         guard let channel else { return }
         let timer = channel.eventLoop.scheduleTask(in: Self.closeTimeout) { channel.reset() }
+        writeJoined()
         // An empty write completes after all earlier ones.
         channel.writeAndFlush(ByteBuffer()).whenComplete { _ in
             timer.cancel()
@@ -84,8 +113,16 @@ final class ProxyChannel: ChannelInboundHandler, ProxySocket, @unchecked Sendabl
 
     func channelInactive(context: ChannelHandlerContext) {
         guard delegate != nil else { return }
-        later { $0.delegate.take()?.closed(because: "has closed the connection") }
+        later { $0.delegate.take()?.closed(because: $0.endReason) }
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.channel.reset() }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if let problem = TLSProblem(error, in: context.pipeline.syncOperations) {
+            endReason =
+                problem.isAboutCertificate
+                ? "has a certificate that is not trusted, or is for another name"
+                : "cannot be used: \(problem)"
+        }
+        context.channel.reset()
+    }
 }

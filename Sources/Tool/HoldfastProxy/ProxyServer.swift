@@ -14,9 +14,14 @@ package import Transport
 package struct ProxyAccess: Sendable {
     package let encryption: Encryption
     package let login: (name: String, password: String)?
+    let others: OthersAccess?
 
-    package init(_ encryption: Encryption, login: (name: String, password: String)?) {
-        (self.encryption, self.login) = (encryption, login)
+    package init(
+        _ encryption: Encryption,
+        login: (name: String, password: String)?,
+        others: OthersAccess? = nil
+    ) {
+        (self.encryption, self.login, self.others) = (encryption, login, others)
     }
 }
 
@@ -26,6 +31,7 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
     private var known: [NodeConfiguration]
     private let log: @Sendable (String) -> Void
     private var encryption: Encryption
+    private var others: OthersAccess?
     private var proxy: Proxy?
     private var nextTick: UInt64 = 0
 
@@ -48,8 +54,9 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
         log: @escaping @Sendable (String) -> Void
     ) {
         (known, encryption, self.log) = (nodes, access.encryption, log)
-        // Each client may have a link.
-        let fitting = max(64, (raiseFileLimit() - Self.reservedFiles) / 2)
+        // Each client may have a link to each side.
+        let files = access.others == nil ? 2 : 3
+        let fitting = max(64, (raiseFileLimit() - Self.reservedFiles) / files)
         if fitting < Self.clientsMax / 2 {
             log("only \(fitting) clients can connect: raise the limit of open files")
         }
@@ -60,15 +67,24 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
             secrets: SystemSecrets(),
             host: self
         )
-        proxy?.login = access.login
+        proxy?.oldRedis = access.others.map { first in
+            OldRedis(
+                sessions: first.sessions,
+                hasTLS: first.tls != nil,
+                connect: { (self.others ?? first).connect(for: $0, on: self.loop) },
+                report: log
+            )
+        }
+        use(access)
         loop.execute { self.tick() }
     }
 
     /// Applies to new links.
     package func use(_ access: ProxyAccess) {
         loop.execute {
-            self.encryption = access.encryption
+            (self.encryption, self.others) = (access.encryption, access.others)
             self.proxy?.login = access.login
+            self.proxy?.oldRedis?.login = access.others?.login
         }
     }
 

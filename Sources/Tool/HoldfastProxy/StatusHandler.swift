@@ -86,6 +86,26 @@ final class StatusHandler: ChannelInboundHandler {
                 $0.sample(["node": "\(node.id)"], node.problem == nil ? 1 : 0)
             }
         }
+        guard let redis = proxy.oldRedis else { return output.text }
+        output.family(prefix + "side_requests_total", .counter, "Requests for each side.") {
+            $0.sample(["side": "sessions"], counts.sessionRequests)
+            $0.sample(["side": "others"], counts.othersRequests)
+        }
+        output.gauge(
+            prefix + "others_usable",
+            "Whether the old Redis answers.",
+            redis.problem == nil ? 1 : 0
+        )
+        output.counter(
+            prefix + "others_failures_total",
+            "Requests that the old Redis has not answered.",
+            counts.othersFailures
+        )
+        output.counter(
+            prefix + "mixed_requests_total",
+            "Requests that fit neither side, and were refused.",
+            counts.mixedRequests
+        )
         return output.text
     }
 }

@@ -5,7 +5,7 @@ import pathlib
 import re
 import statistics
 
-from deployment import OTHER_PORT, PORT, SHIFT, Deployment
+from deployment import OTHER_PORT, PORT, SHIFT, Deployment, mebibytes
 from harness import ROOT, expect, running, with_our_ports
 
 ROUNDS, REQUESTS, CLIENTS = 5, 20_000, 20
@@ -40,10 +40,6 @@ def check_rate(nodes: Deployment) -> None:
     ratio = statistics.median(own[0] / other[0] for own, other in rounds)
     print(f"ratio of the rates: {ratio:.2f}")
     expect(ratio >= 0.8, "the proxy has less than 0.8 of haproxy's rate")
-
-
-def mebibytes(pid: int, field: str) -> int:
-    return int(re.findall(rf"{field}:\s+(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[0]) // 1024
 
 
 def check_memory(nodes: Deployment) -> None:

@@ -2,6 +2,7 @@
 import contextlib
 import json
 import pathlib
+import re
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -10,7 +11,7 @@ from harness import Nodes, running, sample_configuration
 from resp import TypedConnection
 
 SHIFT = 14_000
-PORT, HTTP_PORT, OTHER_PORT = 20379, 20380, 20381
+PORT, HTTP_PORT, OTHER_PORT, REDIS_PORT, REDIS_TLS_PORT = range(20379, 20384)
 
 
 class Deployment(Nodes):
@@ -40,6 +41,10 @@ class Deployment(Nodes):
         with contextlib.closing(TypedConnection(PORT)) as connection:
             connection.ask("AUTH", "web", self.password)
             yield connection
+
+
+def mebibytes(pid: int, field: str) -> int:
+    return int(re.findall(rf"{field}:\s+(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[0]) // 1024
 
 
 def get(path: str) -> tuple[int, str]:

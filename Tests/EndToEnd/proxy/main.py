@@ -15,6 +15,7 @@ import time
 from cost import check_memory, check_rate
 from deployment import OTHER_PORT, PORT, Deployment, get, metrics
 from harness import ROOT, Failed, configuration, expect, say, wait_until
+from others import check_each_side_alone, check_move, check_workers, check_wrong_others
 from resp import Reply, TypedConnection
 
 OK = Reply("+", b"OK")
@@ -177,6 +178,7 @@ def check_outage(nodes: Deployment) -> None:
 
 def main() -> int:
     checks = [check_wrong_starts, check_bad_input, check_replies, check_links, check_reload, check_socket]
+    checks += [check_wrong_others, check_move, check_each_side_alone, check_workers]
     if "--short" not in sys.argv:
         checks += [check_outage, check_memory, check_rate]
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)

@@ -19,6 +19,7 @@ spec:
         - name: proxy
           restartPolicy: Always
           image: holdfast:0.5.0
+          # If the application also keeps a cache or jobs in Redis, add: --others, "redis://redis:6379"
           command: [holdfast, proxy, --node, "holdfast.holdfast.svc:7101", --ca, /etc/holdfast/ca.pem, --http, "127.0.0.1:9379"]
           # The proxy listens only on loopback, which the kubelet's own probes do not reach.
           # /healthz does not ask the cluster: the application starts without it, and its requests wait in the proxy.

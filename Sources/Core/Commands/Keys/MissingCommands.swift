@@ -34,6 +34,8 @@ package enum MissingCommands {
         ("sorting", "SORT_RO SORT"),
     ]
 
+    package static var names: [String] { Array(byCommand.keys) }
+
     private static let marker = "': Holdfast has no "
 
     /// Returns the error for a command of Redis; `nil` for any other name.

@@ -57,6 +57,13 @@ package struct SessionFormat: Sendable {
         .init(label: "scs:session:", idLength: 43),
     ]
 
+    /// What a proxy, which sees no value, takes for a session. This is no part of a cluster level.
+    private static let named: [SessionFormat] =
+        table.filter { $0.isCertain && $0.label.utf8CodeUnitCount > 0 } + [
+            .init(label: "sess:", isWord: true),
+            .init(label: "sf_s", idLength: 26), .init(label: "sf_s", idLength: 32),
+        ]
+
     private static let pyramidStart: [UInt8] = [0x7d, 0x94, 0x28, 0x8c, 1, 0x6d, 0x94, 0x7d]
     /// Shorter ids are not secure, and such names are far more often those of other keys.
     package static let idBytesMin = 20
@@ -76,6 +83,20 @@ package struct SessionFormat: Sendable {
     /// Whether a name can be that of any format. For most other keys this is all the work.
     package static func endsInID(_ name: UnsafeRawBufferPointer) -> Bool {
         name.count >= idBytesMin && name[(name.count - idBytesMin)...].allSatisfy(isInID)
+    }
+
+    /// Whether the name alone says that a key is a session, or the lock of one.
+    static func isNamed(_ key: UnsafeRawBufferPointer) -> Bool {
+        let suffix = key.has("_LOCK", at: key.count - 5) || key.has(".lock", at: key.count - 5)
+        let name = Text(rebasing: key.dropLast(suffix ? 5 : 0))
+        guard endsInID(name) else { return false }
+        let length = name.reversed().prefix(while: isInID).count
+        return named.contains { $0.matches(name, idLength: length) }
+    }
+
+    /// Whether the text has what precedes the id in such a name.
+    static func hasLabel(_ text: UnsafeRawBufferPointer) -> Bool {
+        named.contains { format in (0...text.count).contains { text.has(format.label, at: $0) } }
     }
 
     private func matches(_ name: Text, idLength found: Int) -> Bool {

@@ -175,7 +175,7 @@ package struct Checkup {
             .commands,
             "Within the last day, clients have sent commands that Holdfast lacks: "
                 + "\(counts.joined(separator: ", ")). Jobs may be accepted, and never run",
-            "Give queues and caches a Redis of their own (docs/guides/redis.md), or accept that",
+            "Keep queues and caches on a Redis (docs/guides/one-redis.md), or accept that",
             .tool("doctor --waive commands")
         )
     }

@@ -9,7 +9,7 @@ import HoldfastWire
 import Keyspace
 
 package final class Export {
-    /// Without a pattern, all keys are copied, and only sessions are deleted.
+    /// If it chooses none, all keys are copied, and only sessions are deleted.
     package var scan = KeyScan()
     /// Whether the target's keys may be replaced and deleted.
     package var replaces = false
@@ -59,10 +59,11 @@ package final class Export {
         guard let first else {
             throw refusal(
                 "database \(here.database) of the cluster has no such keys; check --database, "
-                    + "--app and --match"
+                    + "--app and \(scan.option)"
             )
         }
-        if replaces, scan.pattern == nil { try await readRules() }
+        if let names = scan.sessions, scan.pattern == nil { try await refuseKeys(outside: names) }
+        if replaces, scan.pattern == nil, scan.sessions == nil { try await readRules() }
         try await scan.run("keys of the target checked", redis.readers) {
             keys throws(ProbeError) in
             guard replaces || keys.isEmpty else { throw refusal(Self.notEmpty) }
@@ -86,6 +87,17 @@ package final class Export {
         }
         copied = copies.count
         if !isDryRun { try await readBack() }
+    }
+
+    /// A proxy stores only sessions here, so any other key shows that a prefix is missing.
+    private func refuseKeys(outside names: SessionNames) async throws(ProbeError) {
+        try await KeyScan().run("", [here.reader]) { keys throws(ProbeError) in
+            guard keys.contains(where: { !$0.withUnsafeBytes(names.contains) }) else { return }
+            throw refusal(
+                "the cluster has further keys, which would stay behind. Give each --sessions of "
+                    + "the proxy, or add --match '*' if those keys are no sessions"
+            )
+        }
     }
 
     private func readRules() async throws(ProbeError) {

@@ -56,7 +56,9 @@ package final class Import {
 
     /// The end applies to all keys, and the logouts at another source would then not arrive.
     private func refuseCopies(outside pattern: String) async throws(ProbeError) {
-        let (named, all) = (GlobPattern(pattern.utf8), KeyScan(progress: scan.progress))
+        let named = GlobPattern(pattern.utf8)
+        var all = KeyScan()
+        all.progress = scan.progress
         try await all.run("keys here checked", [target.reader]) { keys throws(ProbeError) in
             let others = keys.filter { !named.matches($0) }
             guard try await target.histories(of: others).contains(where: \.isCopy) else { return }
@@ -78,6 +80,7 @@ package final class Import {
         if !isRepeat { try await prepareFirstRun() }
         try await target.begin(again: isAgain)
         warnOfLimits(source)
+        if scan.sessions == nil, !isRepeat { warnOfCommands(source.missingCommands) }
         // Logouts come first, because a full memory may stop the copying.
         let (before, missing) = try await survey(source)
         try await accept(source, before, missing: missing.count)
@@ -162,6 +165,15 @@ package final class Import {
                     + "most keys are missing; grant its user +info"
             )
         }
+    }
+
+    private func warnOfCommands(_ missing: [String]) {
+        guard !missing.isEmpty else { return }
+        onWarning?(
+            "clients of the source use commands that would fail here: "
+                + "\(missing.joined(separator: ", ")). If your application does, move only its "
+                + "sessions, with --others (docs/guides/one-redis.md)"
+        )
     }
 
     /// Counts the copies, and returns the keys that may have to be deleted.
@@ -382,6 +394,7 @@ package final class Import {
             try await source.read(keys, body)
         }
         try await source.verify()
-        if isEmpty { onWarning?("the source has no such keys; check its database and --match") }
+        guard isEmpty else { return }
+        onWarning?("the source has no such keys; check its database and \(scan.option)")
     }
 }

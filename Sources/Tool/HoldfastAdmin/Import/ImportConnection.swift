@@ -106,7 +106,8 @@ struct ImportConnection: Sendable {
     /// Replaces the text of a source's error, which may quote a key or the password.
     static func explain(_ error: ErrorReply) -> String {
         switch error.code {
-        case "NOAUTH", "WRONGPASS": "\(error.code); check the user and the password"
+        case "NOAUTH", "WRONGPASS":
+            "\(error.code); check the user and the password's file (see --help)"
         case "NOPERM":
             "NOPERM; its user needs +@read and +select, and access to all keys of --match. An "
                 + "export also needs +@write and +@transaction"

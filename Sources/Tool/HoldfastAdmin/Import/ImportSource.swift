@@ -25,6 +25,7 @@ final class ImportSource {
 
     var isReplica: Bool { shards.contains(where: \.server.isReplica) }
     var isHoldfast: Bool { shards.contains(where: \.server.isHoldfast) }
+    var missingCommands: [String] { Set(shards.flatMap(\.server.missingCommands)).sorted() }
     var readers: [KeyReader] { shards.map(\.reader) }
     var origin: Origin { Origin(shards.map(\.server), database: database) }
 

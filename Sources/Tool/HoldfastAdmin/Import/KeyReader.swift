@@ -5,7 +5,7 @@
 
 import ClusterStatus
 import HoldfastWire
-import Keyspace
+package import Keyspace
 
 typealias Key = (name: [UInt8], value: StoredKey)
 
@@ -368,8 +368,17 @@ final class KeyReader {
 
 /// Lists the keys that a command is about.
 package struct KeyScan {
-    package var pattern: String?
+    let pattern: String?
+    /// If set, all other keys are left out.
+    let sessions: SessionNames?
     package var progress: ((_ label: String, _ done: Int, _ total: Int) -> Void)?
+
+    package init(pattern: String? = nil, sessions: SessionNames? = nil) {
+        (self.pattern, self.sessions) = (pattern, sessions)
+    }
+
+    /// The option that chooses the keys.
+    var option: String { sessions == nil ? "--match" : "--sessions" }
 
     /// Passes each page of names to `body`. A trial leaves each server after its first match.
     func run(
@@ -385,8 +394,9 @@ package struct KeyScan {
             repeat {
                 let request = words("SCAN \(page.next) COUNT \(KeyReader.pageSize) MATCH", [glob])
                 page = try reader.page(in: await reader.send([request])[0])
-                try await body(page.keys)
                 done += page.keys.count
+                page.keys.removeAll { $0.withUnsafeBytes { sessions?.contains($0) } == false }
+                try await body(page.keys)
                 progress?(label, done, max(done, total))
             } while page.next != "0" && (page.keys.isEmpty || !isTrial)
         }

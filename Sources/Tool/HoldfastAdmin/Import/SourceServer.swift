@@ -1,6 +1,7 @@
 // Describes one server of the source from its replies, and decides whether it can be read.
 
 import ClusterStatus
+import Commands
 import HoldfastWire
 
 struct SourceServer {
@@ -16,6 +17,7 @@ struct SourceServer {
     private(set) var isCluster = false
     private(set) var isReplica = false
     private(set) var isHoldfast = false
+    private let info: InfoReply
     /// Why the server's keys may be incomplete or outdated.
     private(set) var problem: String?
 
@@ -37,6 +39,7 @@ struct SourceServer {
         isReplica = ["slave", "replica"].contains(info["role"]) || hello.contains("replica")
         isCluster = info["cluster_enabled"] == "1" || hello.contains("cluster")
         isHoldfast = info["holdfast_version"] != nil
+        self.info = info
         keys = replies.last?.size ?? 0
         flushes = calls("flushall") &+ calls("flushdb")
         evictions = UInt64(clamping: info.number("evicted_keys"))
@@ -58,6 +61,11 @@ struct SourceServer {
             problem =
                 "is a replica without a link to its master, and may lack logouts; name the master"
         }
+    }
+
+    /// The commands on keys that its clients have used, and that Holdfast lacks.
+    var missingCommands: [String] {
+        MissingCommands.names.filter { info["cmdstat_\($0.lowercased())"] != nil }
     }
 
     /// Whether the server was neither replaced, emptied nor reset since `old`, a moment ago. INFO

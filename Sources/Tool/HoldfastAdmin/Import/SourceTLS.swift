@@ -1,7 +1,7 @@
-// The TLS settings for the source of an import, or the target of an export.
+// The TLS settings for a Redis server: the source of an import, or the like.
 
-import HoldfastTLS
-import NIOSSL
+package import HoldfastTLS
+package import NIOSSL
 
 package struct SourceTLS: Sendable {
     /// Paths of PEM files. The authority replaces the system's.
@@ -16,7 +16,7 @@ package struct SourceTLS: Sendable {
 
     package init(side: String) { self.side = side }
 
-    func context() throws(TLSProblem) -> NIOSSLContext {
+    package func context() throws(TLSProblem) -> NIOSSLContext {
         var tls = TLSConfiguration.makeClientConfiguration()
         tls.allowOnlyModernCiphers()
         if let authority {

@@ -26,6 +26,9 @@ package struct Invitation: Codable, Equatable, Sendable {
     /// For the others: the nodes' cluster ports, and their certificate authority if they use TLS.
     package var seeds: [String] = []
     package var authority: String?
+    /// For a proxy in front of an old Redis: its options for that, and its own address.
+    package var others: [String]?
+    package var listen: String?
     /// For backups.
     package var user: String?
     package var password: String?

@@ -1,5 +1,5 @@
 // Installs an invitation for a proxy or for backups. Their units read the file `cluster.env`, whose
-// variable CLUSTER has the tool's options.
+// variable CLUSTER has the tool's options. OTHERS has a proxy's for an old Redis.
 
 import ArgumentParser
 import ClusterConfig
@@ -59,13 +59,36 @@ struct ClientInvitation {
 
     var words: String { options.map(\.shellWord).joined(separator: " ") }
 
+    var changesOthers: Bool { invitation.others != nil }
+
+    /// The proxy's options for an old Redis: those of the invitation, or else the earlier ones.
+    var othersWords: String? {
+        guard let words = invitation.others else { return previousValue("OTHERS") }
+        let listen = invitation.listen.map { ["--listen", $0] } ?? []
+        return (words + listen).map(\.shellWord).joined(separator: " ")
+    }
+
+    /// The port at which the proxy will listen; `nil` for a socket, or with earlier options.
+    var port: Int? {
+        let address = invitation.listen.flatMap { try? ListenAddress($0) } ?? .usual
+        guard case .loopback(_, let port) = address, changesOthers || othersWords == nil else {
+            return nil
+        }
+        return port
+    }
+
     func install(with files: inout Installation) async throws {
+        do {
+            _ = try invitation.others.flatMap { try OthersOptions.parse($0).read() }
+        } catch {
+            throw SetupError(.configuration("\(error)"))
+        }
         try await checkWithCluster()
         let variables = """
             # Written by 'holdfast join'.
             CLUSTER_ID=\(invitation.cluster)
             CLUSTER_USER=\(invitation.user ?? "")
-            CLUSTER=\(words)
+            CLUSTER=\(words)\(othersWords.map { "\nOTHERS=\($0)" } ?? "")
 
             """
         let contents = [

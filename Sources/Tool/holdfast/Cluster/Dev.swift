@@ -83,6 +83,18 @@ struct Dev: AsyncParsableCommand {
     )
     var proxy = false
 
+    @Option(
+        help: "Another port for the proxy. This and --others imply --proxy."
+    )
+    var listen: UInt16?
+
+    @OptionGroup var others: OthersOptions
+
+    var proxyAddress: ListenAddress? {
+        guard proxy || others.url != nil || listen != nil else { return nil }
+        return .loopback(host: "127.0.0.1", port: Int(listen ?? (port == 0 ? 0 : 6379)))
+    }
+
     @Flag(help: "Print one JSON object instead of text, when the cluster is ready.")
     var json = false
 
@@ -95,6 +107,13 @@ struct Dev: AsyncParsableCommand {
         }
         guard (0...65_000).contains(port ?? 0) else {
             throw ValidationError("--port must be from 0 to 65000")
+        }
+        if let proxyAddress { try others.check(against: proxyAddress) }
+        guard others.server.passwordFile == nil else {
+            throw ValidationError(
+                "with --others-password-file, every process of this machine would be logged in. "
+                    + "Let the application log in itself"
+            )
         }
         guard data != "" else { throw ValidationError("--data is empty") }
         // Otherwise an empty variable would make a CI job run forever.
@@ -180,9 +199,11 @@ private struct DevRun {
         }
         var addresses = DevAddresses(directory, pids: nodes.pids)
         do {
-            if options.proxy { addresses.proxy = try await startProxy().description }
+            if let address = options.proxyAddress {
+                addresses.proxy = try await startProxy(at: address).description
+            }
         } catch {
-            reportError(error.description)
+            reportError("\(error)")
             return 69
         }
         if options.insecure {
@@ -197,16 +218,15 @@ private struct DevRun {
         return 0
     }
 
-    private mutating func startProxy() async throws(ListenError) -> ListenAddress {
+    private mutating func startProxy(at address: ListenAddress) async throws -> ListenAddress {
         let configuration = directory.configuration
         let server = ProxyServer(
             nodes: configuration.nodes,
             cluster: configuration.cluster.text,
-            ProxyAccess(Encryption(configuration), login: nil)
+            ProxyAccess(Encryption(configuration), login: nil, others: try options.others.read())
         ) { reportError("proxy: \($0)") }
         proxy = server
-        let port = options.port == 0 ? 0 : 6379
-        return try await server.serveClients(at: .loopback(host: "127.0.0.1", port: port))
+        return try await server.serveClients(at: address)
     }
 
     /// Returns an exit code if the cluster does not become ready.

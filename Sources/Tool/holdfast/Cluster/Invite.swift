@@ -7,6 +7,7 @@ import ClusterStatus
 import Glibc
 import HoldfastAdmin
 import HoldfastClient
+import HoldfastProxy
 import LogStore
 import NodeBasics
 import Sealing
@@ -176,12 +177,40 @@ struct ClientInvitationOptions: ParsableArguments {
 struct InviteProxy: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "proxy",
-        abstract: "Invites an application's machine: the nodes' addresses and their authority."
+        abstract: "Invites an application's machine: the nodes' addresses and their authority.",
+        discussion: """
+            The files of --others are those on that machine. A later invitation without --others \
+            leaves these options as they are.
+            """
     )
 
     @OptionGroup var options: ClientInvitationOptions
+    @OptionGroup var others: OthersOptions
 
-    func run() { options.invitation(.proxy, to: options.file.load()).show() }
+    @Option(
+        help: "With --others: the proxy's loopback HOST:PORT, or the path of a Unix socket.",
+        transform: { try ListenAddress($0) }
+    )
+    var listen: ListenAddress?
+
+    func validate() throws {
+        guard listen == nil || others.url != nil else {
+            throw ValidationError("--listen needs --others")
+        }
+        try others.check(against: listen ?? .usual)
+        guard others.server.passwordFile != nil, case .loopback = listen ?? .usual else { return }
+        throw ValidationError(
+            "with --others-password-file, every process of that machine would be logged in. Let "
+                + "the application log in itself, or --listen on a Unix socket"
+        )
+    }
+
+    func run() {
+        var invitation = options.invitation(.proxy, to: options.file.load())
+        if others.url != nil { invitation.others = others.words }
+        invitation.listen = listen?.description
+        invitation.show()
+    }
 }
 
 struct InviteBackups: AsyncParsableCommand {

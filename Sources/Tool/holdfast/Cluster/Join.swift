@@ -129,31 +129,35 @@ struct Join: AsyncParsableCommand {
     private func installProxy(_ part: ClientInvitation, _ files: inout Installation) async throws
         -> Outcome
     {
-        let checksPort =
-            usesSystemd && access(ClusterConfiguration.packageDirectory + "/proxy.env", F_OK) != 0
+        let hasOptions = access(ClusterConfiguration.packageDirectory + "/proxy.env", F_OK) == 0
+        let port = usesSystemd && !hasOptions ? part.port : nil
         // Another server there would get the application's sessions, and the unit would only retry.
-        if checksPort, DevDirectory.isInUse(6_379),
+        if let port, DevDirectory.isInUse(port),
             try await !Systemd.execute(["systemctl", "--quiet", "is-active", "holdfast-proxy"])
         {
             throw SetupError(
                 .unavailable(
-                    "port 6379 is in use. Stop the Redis there, or write 'OPTIONS=--listen 6380' "
-                        + "to /etc/holdfast/proxy.env"
+                    "port \(port) is in use. Stop the Redis there, or write "
+                        + "'OPTIONS=--listen 6380' to /etc/holdfast/proxy.env"
                 )
             )
         }
         try await part.install(with: &files)
+        let address = part.port.map { ", by default at 127.0.0.1:\($0)" } ?? ""
         return Outcome(
-            part: "the proxy for Redis clients, by default at 127.0.0.1:6379",
+            part: "the proxy for Redis clients\(address)",
             units: [
                 ["enable", "holdfast-proxy"],
-                [part.isUpdate ? "reload-or-restart" : "restart", "holdfast-proxy"],
+                [
+                    part.isUpdate && !part.changesOthers ? "reload-or-restart" : "restart",
+                    "holdfast-proxy",
+                ],
             ],
-            withoutSystemd: "holdfast proxy \(part.words)"
+            withoutSystemd: "holdfast proxy \(part.words)\(part.othersWords.map { " \($0)" } ?? "")"
         ) {
-            guard checksPort else { return }
+            guard let port else { return }
             let listens = await poll(for: .seconds(15), every: .milliseconds(50)) {
-                DevDirectory.isInUse(6_379)
+                DevDirectory.isInUse(port)
             } until: {
                 $0
             }

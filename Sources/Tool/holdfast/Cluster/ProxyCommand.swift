@@ -24,6 +24,8 @@ struct ProxyCommand: AsyncParsableCommand {
             each write takes effect once. The clients' logins pass through. It reads its \
             files again when they change, at SIGHUP, and while it can use no node.
 
+            With --others, only sessions go to Holdfast. Caches, locks and jobs stay on that Redis.
+
             Exit codes: 0 stopped as requested, 64 wrong arguments, 69 the address is in use, \
             78 a wrong certificate, password or cluster at the start.
             """
@@ -35,7 +37,7 @@ struct ProxyCommand: AsyncParsableCommand {
         help: "A loopback HOST:PORT, or the path of a Unix socket, which gets mode 0660.",
         transform: { try ListenAddress($0) }
     )
-    var listen = ListenAddress.loopback(host: "127.0.0.1", port: 6379)
+    var listen = ListenAddress.usual
 
     @Option(
         help: "A loopback HOST:PORT for /metrics, /healthz and /readyz.",
@@ -43,7 +45,11 @@ struct ProxyCommand: AsyncParsableCommand {
     )
     var http: ListenAddress?
 
-    @Flag(help: "Allow --user on a TCP port, where it serves every process of this machine.")
+    @OptionGroup var others: OthersOptions
+
+    @Flag(
+        help: "Allow a password file with a TCP port, which serves every process of this machine."
+    )
     var shareLogin = false
 
     @Flag(help: "Print one JSON object instead of text, when the proxy listens.")
@@ -54,10 +60,14 @@ struct ProxyCommand: AsyncParsableCommand {
     private static let grace = Duration.seconds(5)
 
     func validate() throws {
-        guard case .loopback = listen, cluster.login.name != nil, !shareLogin else { return }
+        try others.check(against: listen)
+        let hasUser = cluster.login.name != nil
+        guard case .loopback = listen, hasUser || others.server.passwordFile != nil, !shareLogin
+        else { return }
         throw ValidationError(
-            "with --user or HOLDFAST_USER, every process of this machine would be logged in. Let "
-                + "the application log in itself, --listen on a Unix socket, or add --share-login"
+            "with \(hasUser ? "--user or HOLDFAST_USER" : "--others-password-file"), every process "
+                + "of this machine would be logged in. Let the application log in itself, --listen "
+                + "on a Unix socket, or add --share-login"
         )
     }
 
@@ -65,7 +75,7 @@ struct ProxyCommand: AsyncParsableCommand {
         signal(SIGPIPE, SIG_IGN)
         signal(SIGHUP, SIG_IGN)
         let configuration = cluster.nodes.isEmpty ? loadConfiguration() : nil
-        let files = ProxyFiles(cluster, configuration)
+        let files = ProxyFiles(cluster, configuration, others)
         let access: ProxyAccess
         do { access = try files.read() } catch { fail(.configuration(error.description)) }
         let signals = await UnixSignalsSequence(trapping: .sighup, .sigint, .sigterm)
@@ -173,11 +183,13 @@ private struct ProxyFiles: Sendable {
     private let login: (name: String, password: String)?
     /// The passwords of its clients pass through a proxy too.
     private let guardsPasswords: Bool
+    private let others: OthersOptions
 
     private static let bytesMax = 1024 * 1024
 
-    init(_ options: ClusterOptions, _ configuration: ClusterConfiguration?) {
-        (self.configuration, authority) = (configuration, options.ca)
+    init(_ options: ClusterOptions, _ configuration: ClusterConfiguration?, _ others: OthersOptions)
+    {
+        (self.configuration, authority, self.others) = (configuration, options.ca, others)
         configurationPath = configuration == nil ? nil : options.file.path
         guardsPasswords = !options.connection.insecure
         (passwordFile, login) = (options.login.passwordFile, options.login.credentials)
@@ -189,18 +201,14 @@ private struct ProxyFiles: Sendable {
     }
 
     var contents: [[UInt8]?] {
-        [authority, passwordFile].map {
+        ([authority, passwordFile] + others.files).map {
             $0.flatMap { try? FileText.bytes($0, bytesMax: Self.bytesMax) }
         }
     }
 
     func read() throws(ProbeError) -> ProxyAccess {
         var login = login
-        if let passwordFile {
-            let password = (try? FileText.privatePassword(passwordFile)) ?? ""
-            if password.isEmpty { throw ProbeError("\(passwordFile) is public or has no password") }
-            login?.password = password
-        }
+        if let passwordFile { login?.password = try OthersOptions.password(in: passwordFile) }
         var encryption = Encryption(
             trusting: authority,
             as: login,
@@ -210,6 +218,6 @@ private struct ProxyFiles: Sendable {
             encryption = Encryption(configuration, as: login, guardsPasswords: guardsPasswords)
         }
         if let problem = encryption.problem, authority != nil { throw ProbeError("\(problem)") }
-        return ProxyAccess(encryption, login: login)
+        return ProxyAccess(encryption, login: login, others: try others.read())
     }
 }

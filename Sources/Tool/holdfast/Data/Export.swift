@@ -6,7 +6,7 @@ import ClusterStatus
 import HoldfastAdmin
 import NodeBasics
 
-struct ExportCommand: RedisCopyCommand {
+struct ExportCommand: AsyncParsableCommand, RedisSide {
     static let side = "target"
     static let configuration = CommandConfiguration(
         commandName: "export",
@@ -49,11 +49,11 @@ struct ExportCommand: RedisCopyCommand {
         let export: Export
         do {
             let here = try await options.connect(to: database)
-            export = try await Export(from: here, to: url, tls: options.tls)
+            export = try await Export(from: here, to: url, tls: options.server.tls)
         } catch {
             fail(.unavailable("\(error)"))
         }
-        (export.scan.pattern, export.replaces, export.isDryRun) = (options.match, replace, dryRun)
+        (export.scan, export.replaces, export.isDryRun) = (options.scan, replace, dryRun)
         export.scan.progress = { label, done, total in bar.show(label, done, of: total) }
         do {
             try await export.run()

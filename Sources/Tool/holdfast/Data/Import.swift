@@ -11,7 +11,7 @@ import UnixSignals
 
 extension ImportPreference: ExpressibleByArgument {}
 
-struct ImportCommand: RedisCopyCommand {
+struct ImportCommand: AsyncParsableCommand, RedisSide {
     static let side = "source"
     static let configuration = CommandConfiguration(
         commandName: "import",
@@ -78,7 +78,7 @@ struct ImportCommand: RedisCopyCommand {
             let run = Import(into: try await options.connect(to: number))
             (run.preference, run.isAgain, run.acceptsNewSource) = (prefer, again, newSource)
             if let file = list.map(KeyList.init) { run.onProblem = { file.add($0.rawValue, $1) } }
-            run.scan.pattern = options.match
+            run.scan = options.scan
             run.scan.progress = { label, done, total in bar.show(label, done, of: total) }
             run.onWarning = { text in
                 bar.clear()
@@ -98,9 +98,9 @@ struct ImportCommand: RedisCopyCommand {
                 )
             }
             if compare {
-                try await run.compare(with: url, tls: options.tls)
+                try await run.compare(with: url, tls: options.server.tls)
             } else {
-                try await run.copy(from: url, tls: options.tls)
+                try await run.copy(from: url, tls: options.server.tls)
             }
             report = run.report
         } catch {

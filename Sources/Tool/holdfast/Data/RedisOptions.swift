@@ -5,12 +5,7 @@ import ClusterStatus
 import HoldfastAdmin
 import Transport
 
-protocol RedisCopyCommand: AsyncParsableCommand {
-    /// What the options and messages call the Redis server.
-    static var side: String { get }
-}
-
-struct RedisOptions<Command: RedisCopyCommand>: ParsableArguments {
+struct RedisOptions<Command: RedisSide>: ParsableArguments {
     private static var side: String { Command.side }
 
     @OptionGroup var cluster: ClusterOptions
@@ -28,78 +23,40 @@ struct RedisOptions<Command: RedisCopyCommand>: ParsableArguments {
     @Option(help: "For operators: the application that has the database.")
     var app: String?
 
-    @Option(
-        name: .customLong("\(side)-password-file"),
-        help: "A file with the \(side)'s password.",
-        completion: .file()
-    )
-    var passwordFile: String?
+    @Flag(help: "Only the sessions, as 'holdfast proxy --others' chooses them.")
+    var others = false
 
-    @Option(
-        name: .customLong("\(side)-ca"),
-        help: "A PEM file with the \(side)'s certificate authority (default: the system's).",
-        completion: .file()
-    )
-    var authority: String?
+    @OptionGroup var sessions: SessionsOption
 
-    @Option(
-        name: .customLong("\(side)-cert"),
-        help: "A PEM file with the client certificate for the \(side).",
-        completion: .file()
-    )
-    var certificate: String?
-
-    @Option(
-        name: .customLong("\(side)-key"),
-        help: "A PEM file with its private key (default: the same file).",
-        completion: .file()
-    )
-    var key: String?
-
-    @Option(
-        name: .customLong("\(side)-name"),
-        help: "The DNS name in the \(side)'s certificate (default: the host of each server)."
-    )
-    var name: String?
+    @OptionGroup var server: RedisServerOptions<Command>
 
     @Flag(help: "Print one JSON object instead of text, also for a failure.")
     var json = false
 
-    var tls: SourceTLS {
-        var tls = SourceTLS(side: Self.side)
-        (tls.authority, tls.name, tls.certificate, tls.key) = (authority, name, certificate, key)
-        return tls
-    }
+    var scan: KeyScan { KeyScan(pattern: match, sessions: others ? sessions.names : nil) }
 
     /// Returns the server and the cluster's database. Throws if the options are wrong.
     func check(_ text: String?) throws -> (url: RedisURL?, database: Int) {
-        let (url, side) = (text.flatMap(RedisURL.init), Self.side)
+        guard surplus.isEmpty else {
+            throw ValidationError(
+                "name only one \(Self.side), and put the pattern of --match in quotes"
+            )
+        }
+        let url = try server.check(text)
+        try sessions.check(hasOthers: others)
         let number = database ?? url?.database ?? 0
-        let problem: String? =
-            if url == nil, text != nil {
-                "the \(side) must be redis://[USER@]HOST[:PORT][/DATABASE], or the same "
-                    + "with rediss://"
-            } else if !surplus.isEmpty {
-                "name only one \(side), and put the pattern of --match in quotes"
-            } else if url?.showsPassword(besideFile: passwordFile != nil) == true {
-                "every user of this machine can read a password in the URL, in the list of "
-                    + "processes. Leave only the user's name there, and pass "
-                    + "--\(side)-password-file FILE"
-            } else if !(0...15 ~= number) {
+        guard 0...15 ~= number else {
+            throw ValidationError(
                 "the cluster has the databases 0 to 15; choose one with --database"
-            } else if (authority ?? certificate ?? name) != nil, url?.usesTLS != true {
-                "--\(side)-ca, --\(side)-cert and --\(side)-name need rediss://"
-            } else {
-                key != nil && certificate == nil ? "--\(side)-key needs --\(side)-cert" : nil
-            }
-        if let problem { throw ValidationError(problem) }
+            )
+        }
         return (url, number)
     }
 
     /// Does the same, and adds the password.
     func read(_ text: String?) throws -> (url: RedisURL?, database: Int) {
         var found = try check(text)
-        if let passwordFile { found.url?.use(password: readPassword(passwordFile)) }
+        if let file = server.passwordFile { found.url?.use(password: readPassword(file)) }
         return found
     }
 

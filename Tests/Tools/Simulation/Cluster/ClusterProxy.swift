@@ -135,6 +135,8 @@ final class ClusterProxy: ProxyHost {
             output = ByteBuffer()
         }
 
+        func closeOutput() { preconditionFailure("only an old Redis needs that") }
+
         func close() {
             flush()
             delegate = nil
