@@ -24,7 +24,7 @@ FLOORS = {
     "drops": 50, "returns": 10, "falseAlarms": 100, "followerReads": 1_000, "tornWrites": 10, "unknown": 500,
     "answeredAfterLoss": 50, "requestFaults": 500, "replies": 15_000, "errorReplies": 500, "givenUp": 350,
     "halfCloses": 350, "forwards": 5_000, "lostForwards": 250, "transactions": 400, "publications": 170,
-    "confirmations": 50, "proxyRepeats": 80, "scripts": 200,
+    "confirmations": 50, "proxyRepeats": 80, "scripts": 200, "builtScripts": 30,
     "denials": 2_000, "judgedTimes": 1_000, "clockHandovers": 50, "clockStarts": 50,
 }
 

@@ -31,13 +31,14 @@ struct LuaTests {
     }
 
     private mutating func run(_ script: Script) throws -> RESPValue {
-        let evaluation = Evaluation(
-            of: try Program(script, in: KeyScope(database: 3, isTogether: true, groupCount: 2)),
-            in: machine.keyspace,
-            now: machine.time,
-            reader: reader,
-            limits: limits
+        let program = try Program(
+            script,
+            in: KeyScope(database: 3, isTogether: true, groupCount: 2)
         )
+        var sandbox = Sandbox(machine.keyspace, now: machine.time)
+        let result = Result { () throws(ErrorReply) in try program.run(in: &sandbox, reader, limits)
+        }
+        let evaluation = Evaluation(result, in: sandbox) { _ in false }
         _ = machine.apply(evaluation.command)
         return evaluation.reply
     }

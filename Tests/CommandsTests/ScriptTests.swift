@@ -33,13 +33,10 @@ struct ScriptTests {
             ),
             case .script(let program, _) = received.action
         else { throw ErrorReply.syntax }
-        let evaluation = Evaluation(
-            of: program,
-            in: machine.keyspace,
-            now: machine.time,
-            reader: reader,
-            limits: limits
-        )
+        var sandbox = Sandbox(machine.keyspace, now: machine.time)
+        let result = Result { () throws(ErrorReply) in try program.run(in: &sandbox, reader, limits)
+        }
+        let evaluation = Evaluation(result, in: sandbox) { _ in false }
         #expect(machine.apply(evaluation.command) != .refused(.keysChanged))
         return evaluation.reply
     }

@@ -119,4 +119,56 @@ struct TransactionTests {
         let isApplied = run.keyspace.apply(effects: sandbox.effects)
         #expect(!isApplied && run("GET a") == "nil")
     }
+
+    /// Runs two scripts, the second on the draft of the first. Returns the second's last reply.
+    private func build(_ second: String, on first: String) throws -> (
+        effects: [Transaction], reply: RESPValue
+    ) {
+        var earlier = Sandbox(run.keyspace, now: run.keyspace.time)
+        for line in first.split(separator: "; ") { _ = try earlier.run(call("\(line)")) }
+        let (keys, draft) = (earlier.copied, earlier.draft)
+        var later = Sandbox(run.keyspace, now: run.keyspace.time) {
+            keys.contains($0) ? draft : nil
+        }
+        let replies = try second.split(separator: "; ").map { try later.run(call("\($0)")) }
+        return ([earlier.effects, later.effects], replies[replies.count - 1])
+    }
+
+    @Test(
+        "a script builds on a draft, and holds only if the key then has that content",
+        arguments: [
+            ("INCR a", "INCR a", "SET a 7"), ("INCR a", "GET a", "PEXPIRE a 900"),
+            ("HSET a x 1 y 2", "HINCRBY a y 1", "HSET a x 2 y 1"),
+            ("SADD a x", "SCARD a", "SADD a y"),
+            ("SET a 1; DEL a", "EXISTS a", "SET a 1"), ("RPUSH a x", "LLEN a", "DEL a"),
+            ("SET a 1 PX 500", "PTTL a", "PEXPIRE a 501"),
+            ("SET a 1 PX 500", "PEXPIRE a 600 GT", "PEXPIRE a 700"),
+        ]
+    )
+    mutating func drafts(first: String, second: String, between: String) throws {
+        let (effects, reply) = try build(second, on: first)
+        var (direct, disturbed) = (run, run)
+        _ = direct(first)
+        #expect(direct.keyspace.apply(call(second)) == reply)
+        #expect(effects.map { run.keyspace.apply(effects: $0) } == [true, true])
+        _ = disturbed("\(first); \(between)")
+        #expect(!disturbed.keyspace.holds(effects[1].guards))
+    }
+
+    @Test("a draft's timeout may begin later, unless the script has read it")
+    mutating func lateDraft() throws {
+        let first = "INCR a; PEXPIRE a 500"
+        let (blind, reading) = (try build("INCR a", on: first), try build("PTTL a", on: first))
+        run.pass(3)
+        _ = run(first)
+        #expect(run.keyspace.holds(blind.effects[1].guards))
+        #expect(!run.keyspace.holds(reading.effects[1].guards))
+    }
+
+    @Test("a draft stays in force if the script then copies the whole keyspace")
+    mutating func draftAndLargeKey() throws {
+        _ = run("SET a 1; SADD large \((0..<100).map(String.init).joined(separator: " "))")
+        #expect(try build("INCR a; SADD large x; INCR a", on: "INCR a").reply == .integer(4))
+        #expect(try build("SADD large x; INCR a", on: "INCR a").reply == .integer(3))
+    }
 }

@@ -153,4 +153,21 @@ struct CollectionTests {
         for _ in 0..<2 { #expect(machine.apply(try attempt()) == .value(bytes("2"))) }
         #expect(machine.get(bytes("n")) == bytes("2"))
     }
+
+    @Test("a script that builds on a draft needs the latest level, and keeps its guard in the log")
+    mutating func builtScript() throws {
+        guard case .call(let call) = command("INCR n") else { throw ErrorReply.syntax }
+        var first = Sandbox(machine.keyspace, now: machine.time)
+        _ = try first.run(call)
+        var second = Sandbox(machine.keyspace, now: machine.time) { [first] _ in first.draft }
+        _ = try second.run(call)
+        let scripts = [first, second].map { Command.script($0.effects, reply: []) }
+        #expect(scripts.map(\.level) == [.floor, .latest])
+        var writer = ByteWriter()
+        scripts[1].encode(into: &writer)
+        var reader = ByteReader(writer.bytes)
+        let logged = try Command(from: &reader)
+        #expect(machine.apply(logged) == .refused(.keysChanged))
+        #expect([scripts[0], logged].map { machine.apply($0) } == [.value([]), .value([])])
+    }
 }

@@ -11,6 +11,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -19,6 +20,7 @@
 enum { timer_signal = SIGVTALRM, nanoseconds_per_second = 1000000000 };
 
 static _Thread_local run *volatile current;
+static pthread_key_t workspace_key;
 
 uint64_t script_processor_time(void) {
     struct timespec now;
@@ -43,6 +45,12 @@ void run_stop(run *self, script_status reason) {
     siglongjmp(self->end, 1);
 }
 
+// Zero disarms it.
+static void arm_timer(run *self, uint64_t nanoseconds) {
+    struct timespec delay = {(time_t)(nanoseconds / nanoseconds_per_second), (long)(nanoseconds % nanoseconds_per_second)};
+    timer_settime(self->space->timer, 0, &(struct itimerspec){.it_value = delay}, NULL);
+}
+
 // Processor time counts, so that a busy machine fails no script. The timer counts real time, because the kernel checks
 // a timer of processor time only at its ticks.
 static void check_time(run *self) {
@@ -52,9 +60,7 @@ static void check_time(run *self) {
         if (!self->is_shielded) run_stop(self, script_out_of_time);
         return;
     }
-    uint64_t left = self->deadline - used;
-    struct timespec delay = {(time_t)(left / nanoseconds_per_second), (long)(left % nanoseconds_per_second)};
-    timer_settime(self->timer, 0, &(struct itimerspec){.it_value = delay}, NULL);
+    arm_timer(self, self->deadline - used);
 }
 
 static void handle_signal(int number) {
@@ -64,30 +70,43 @@ static void handle_signal(int number) {
     errno = saved;
 }
 
-static void install_handler(void) {
+static void free_workspace(void *pointer) {
+    workspace *space = pointer;
+    timer_delete(space->timer);
+    for (int index = 0; index < image_count; index++) free(space->images[index]);
+    free(space);
+}
+
+static void prepare_process(void) {
     // Without SA_NODEFER the signal would stay blocked after a jump out of the handler.
     struct sigaction action = {.sa_handler = handle_signal, .sa_flags = SA_NODEFER | SA_RESTART};
     sigaction(timer_signal, &action, NULL);
+    if (pthread_key_create(&workspace_key, free_workspace) != 0) abort();
 }
 
-static bool create_timer(run *self) {
+// Returns NULL if the kernel refuses a timer.
+static workspace *own_workspace(void) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, install_handler);
+    pthread_once(&once, prepare_process);
     // A thread inherits its mask, and the threads of a pool block all signals.
     sigset_t signals;
     sigemptyset(&signals);
     sigaddset(&signals, timer_signal);
     pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
+    workspace *space = pthread_getspecific(workspace_key);
+    if (space) return space;
     struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = timer_signal};
     event._sigev_un._tid = (pid_t)syscall(SYS_gettid);
-    return timer_create(CLOCK_MONOTONIC, &event, &self->timer) == 0;
+    if (!(space = calloc(1, sizeof(workspace)))) abort();
+    if (timer_create(CLOCK_MONOTONIC, &event, &space->timer) != 0) {
+        free(space);
+        return NULL;
+    }
+    pthread_setspecific(workspace_key, space);
+    return space;
 }
 
-static void *allocate(void *context, void *content, size_t old_size, size_t size) {
-    run *self = context;
-    if (!content) old_size = 0;
-    if (!content && size == 0) return NULL;
-    if (size > self->request->memory_max - self->memory + old_size) run_stop(self, script_out_of_memory);
+static void *resize_block(run *self, void *content, size_t size) {
     run_shield(self);
     block *old = content ? (block *)content - 1 : NULL, *new = NULL;
     block links = old ? *old : (block){&self->blocks, self->blocks.next};
@@ -101,13 +120,28 @@ static void *allocate(void *context, void *content, size_t old_size, size_t size
         *new = links;
         links.previous->next = links.next->previous = new;
     }
-    self->memory = self->memory - old_size + size;
     run_unshield(self);
     return new ? new + 1 : NULL;
 }
 
-void run_limited(run *self, void (*body)(lua_State *L)) {
-    if (!create_timer(self)) {
+// What is freed in the arena is not used again.
+void *run_allocate(void *context, void *content, size_t old_size, size_t size) {
+    run *self = context;
+    if (!content) old_size = 0;
+    if (size > self->request->memory_max - self->memory + old_size) run_stop(self, script_out_of_memory);
+    self->memory = self->memory - old_size + size;
+    char *arena = self->space->arena;
+    if (content && (uintptr_t)content - (uintptr_t)arena >= arena_bytes) return resize_block(self, content, size);
+    if (size <= old_size) return size > 0 ? content : NULL;
+    size_t rounded = (size + 15) / 16 * 16;
+    bool fits = rounded <= arena_bytes - self->used;
+    void *new = fits ? arena + self->used : resize_block(self, NULL, size);
+    if (fits) self->used += rounded;
+    return content ? memcpy(new, content, old_size) : new;
+}
+
+void run_limited(run *self, void (*body)(run *self)) {
+    if (!(self->space = own_workspace())) {
         self->result.status = script_no_timer;
         return;
     }
@@ -116,13 +150,10 @@ void run_limited(run *self, void (*body)(lua_State *L)) {
     if (sigsetjmp(self->end, false) == 0) {
         current = self;
         check_time(self);
-        // The allocator never returns a failure, so the state exists.
-        lua_State *L = lua_newstate(allocate, self);
-        *(run **)lua_getextraspace(L) = self;
-        body(L);
+        body(self);
     }
     current = NULL;
-    timer_delete(self->timer);
+    arm_timer(self, 0);
     for (block *next, *each = self->blocks.next; each != &self->blocks; each = next) {
         next = each->next;
         free(each);

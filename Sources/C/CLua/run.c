@@ -37,11 +37,11 @@ static void compile(lua_State *L, script_bytes source) {
     if (luaL_loadbufferx(L, source.start, source.count, "@user_script", "t") != LUA_OK) lua_error(L);
 }
 
-static int start(lua_State *L) {
+// Returns the handler of errors and the compiled script.
+static int prepare(lua_State *L) {
     run *self = run_of(L);
     const script_request *request = self->request;
     script_bytes source = request->source;
-    self->result.status = script_invalid;
     // Rewriting can hide an error of syntax: `a .. b` is no statement, but a call is one.
     if (request->only_compiles) compile(L, source);
     self->is_native = !push_rewritten(L, source);
@@ -49,8 +49,13 @@ static int start(lua_State *L) {
     lua_pushcfunction(L, describe_error);
     if (!request->only_compiles || !self->is_native) compile(L, source);
     if (request->only_compiles) return 0;
-    self->result.status = script_raised;
     open_library(L);
+    return 2;
+}
+
+// Takes the results of `prepare`.
+static int start(lua_State *L) {
+    const script_request *request = run_of(L)->request;
     set_list(L, "KEYS", request->values, request->key_count);
     set_list(L, "ARGV", request->values + request->key_count, request->value_count - request->key_count);
     if (lua_pcall(L, 0, 1, -2) != LUA_OK) return lua_error(L);
@@ -58,22 +63,33 @@ static int start(lua_State *L) {
     return 0;
 }
 
-static void start_protected(lua_State *L) {
+// Calls a step with the whole stack. If it fails, the run ends with that status, and the error is its output.
+static void take_step(lua_State *L, lua_CFunction step, script_status failure) {
     run *self = run_of(L);
-    lua_pushcfunction(L, start);
-    if (lua_pcall(L, 0, 0, 0) == LUA_OK) {
-        self->result.status = script_returned;
-        return;
-    }
+    lua_pushcfunction(L, step);
+    lua_insert(L, 1);
+    if (lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0) == LUA_OK) return;
     size_t count = 0;
     const char *message = lua_type(L, -1) == LUA_TSTRING ? lua_tolstring(L, -1, &count) : "";
     self->result.count = 0;
     write_output(self, message, count < message_max ? count : message_max);
+    run_stop(self, failure);
+}
+
+static void take_steps(run *self) {
+    bool runs = !self->request->only_compiles;
+    lua_State *prepared = runs ? load_image(self) : NULL;
+    lua_State *L = prepared ? prepared : lua_newstate(run_allocate, self);
+    *(run **)lua_getextraspace(L) = self;
+    if (!prepared) take_step(L, prepare, script_invalid);
+    if (!prepared && runs) save_image(L);
+    if (runs) take_step(L, start, script_raised);
+    self->result.status = script_returned;
 }
 
 script_result script_run(const script_request *request) {
     run self = {.request = request};
     prepare_library();
-    run_limited(&self, start_protected);
+    run_limited(&self, take_steps);
     return self.result;
 }

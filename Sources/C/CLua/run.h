@@ -10,10 +10,28 @@
 
 #include "script.h"
 
-/// The header of each block of memory that Lua has.
+/// The header of each block of memory that Lua has beyond the arena.
 typedef struct block {
     struct block *previous, *next;
 } block;
+
+enum { arena_bytes = 128 * 1024, image_count = 16 };
+
+/// A copy of the arena at the moment before a script starts. The bytes of its source follow it.
+typedef struct {
+    size_t used, memory, source_count;
+    bool is_native;
+    lua_State *state;
+    char bytes[];
+} image;
+
+/// What a thread keeps between its runs. Lua's first memory is the arena, so each run finds it at the same address.
+typedef struct {
+    timer_t timer;
+    image *images[image_count];
+    unsigned saved_count;
+    _Alignas(16) char arena[arena_bytes];
+} workspace;
 
 typedef struct {
     const script_request *request;
@@ -23,11 +41,12 @@ typedef struct {
     bool is_native;
     /// The values of the `for` loop that is starting.
     lua_Number loop_limit, loop_step;
-    size_t memory;
+    workspace *space;
+    /// The bytes that Lua has, and the used part of the arena.
+    size_t memory, used;
     block blocks;
     /// The processor time at which the run ends.
     uint64_t deadline;
-    timer_t timer;
     sigjmp_buf end;
     volatile sig_atomic_t is_shielded, is_overdue;
 } run;
@@ -36,13 +55,22 @@ static inline run *run_of(lua_State *L) { return *(run **)lua_getextraspace(L); 
 
 // limits.c
 
-/// Calls `body` with a new state, within the limits of the request, and frees the state.
-void run_limited(run *self, void (*body)(lua_State *L));
+/// Calls `body` within the limits of the request, and frees the memory of its state.
+void run_limited(run *self, void (*body)(run *self));
+/// The allocator of a state. It never returns a failure.
+void *run_allocate(void *self, void *content, size_t old_size, size_t size);
 /// Ends the run at once. No script can catch that.
 _Noreturn void run_stop(run *self, script_status reason);
 /// Delays the end of the time until `run_unshield`. Code that may lock or allocate needs that, as Swift does.
 void run_shield(run *self);
 void run_unshield(run *self);
+
+// images.c
+
+/// Keeps a copy of the state for later runs of the same source, if the arena holds all of it.
+void save_image(lua_State *L);
+/// Returns the state that `save_image` has got for this source; NULL if there is none.
+lua_State *load_image(run *self);
 
 // rewrite.c
 

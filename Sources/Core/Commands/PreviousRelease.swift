@@ -6,6 +6,8 @@ import HoldfastWire
 extension ClusterLevel {
     /// Whether all nodes understand `SeenMarks`.
     package var hasSeenMarks: Bool { self > .floor }
+    /// Whether a script may build on a `Draft`.
+    package var hasDrafts: Bool { self > .floor }
 }
 
 extension ErrorReply {

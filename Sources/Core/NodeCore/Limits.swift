@@ -12,6 +12,9 @@ enum Limits {
     static let answerTime: UInt64 = 4_000_000
     /// Maximum nanoseconds per turn for starting scripts. The last one may take its whole time.
     static let scriptTime: UInt64 = 2_000_000
+    /// Beyond so many unanswered scripts of a group, further ones leave no `Draft`: no budget
+    /// counts that memory. It is more than run during a commit.
+    static let draftsMax = 256
     /// Maximum nanoseconds per turn for delivering messages to subscribers.
     static let deliveryTime: UInt64 = 2_000_000
     /// Maximum nanoseconds per turn for passing replies to sockets.

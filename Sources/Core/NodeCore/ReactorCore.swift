@@ -74,7 +74,7 @@ package final class ReactorCore {
     /// Connections with replies to write out.
     var unflushed: [any ReplySender] = []
     /// Groups with scripts that may run.
-    var scriptOrder = CircularBuffer<any GroupScripts>()
+    var scriptOrder = CircularBuffer<ScriptRunner>()
     /// Links with large appends that are not encoded yet.
     var pacedLinks = CircularBuffer<any TurnTaker>()
     /// By reactor.
@@ -201,11 +201,6 @@ package final class ReactorCore {
     /// Writes the connection's replies when the turn ends.
     package func flushAtEnd(_ connection: any ReplySender) {
         unflushed.append(connection)
-        scheduleTurn()
-    }
-
-    package func runLater(_ scripts: any GroupScripts) {
-        scriptOrder.append(scripts)
         scheduleTurn()
     }
 

@@ -2,7 +2,8 @@
 // simulator. The host has the clocks, sockets, disk and threads. It executes what the core decides.
 
 package import Commands
-import HoldfastWire
+package import HoldfastWire
+package import Keyspace
 package import RaftCore
 package import Replica
 package import Requests
@@ -30,7 +31,8 @@ package protocol ReactorHost: RequestHost {
 
     /// Executes the effects of a group's turn, except its messages, answers and long commands.
     func executeEffects(of group: LocalGroup)
-    func makeScripts(for group: LocalGroup) -> any GroupScripts
+    /// Returns the program's reply, or the error for which its effects must be discarded.
+    func run(_ program: Program, in sandbox: inout Sandbox) -> Result<RESPValue, ErrorReply>
     func serve(_ step: BackupStep, _ target: ReplyTarget, _ group: LocalGroup)
     func recordUnknownID(from address: ArraySlice<UInt8>)
 
@@ -91,17 +93,4 @@ package enum QueueLength {
 /// A connection whose replies leave when a turn ends.
 package protocol ReplySender: AnyObject {
     func flush()
-}
-
-/// The scripts that wait or run in one group.
-package protocol GroupScripts: AnyObject {
-    func add(_ request: GroupRequest)
-    /// Returns whether the request waits here, because a script has the group to itself.
-    func holds(_ request: GroupRequest) -> Bool
-    /// Runs one script, if any may run.
-    func runNext()
-    /// Handles the replica's answer to a run, or to a script that has waited for the leader.
-    func receive(_ answer: Answer, _ token: RequestToken, for request: GroupRequest)
-    /// Returns the waiting writes and scripts of a reactor's clients to their dispatchers.
-    func withdraw(_ clients: Set<UInt64>, at reactor: Int)
 }

@@ -37,7 +37,7 @@ package struct SystemSecrets: SessionSecrets {
     }
 
     package func sum(ofScript source: [UInt8]) -> String {
-        Insecure.SHA1.hash(data: source).map(\.hexadecimal).joined()
+        String(decoding: Hex.digits(Array(Insecure.SHA1.hash(data: source))), as: UTF8.self)
     }
 
     /// Returns up to 64 unpredictable bytes.

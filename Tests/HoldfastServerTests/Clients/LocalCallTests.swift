@@ -100,7 +100,7 @@ struct ScriptRunnerTests {
         bench.receive("EVAL \"return redis.call('set', KEYS[1], 1)\" 1 a\r\n")
         let group = bench.reactor.core[GroupID(1)]
         _ = group.replica.machine.apply(.raiseLevel(.latest))
-        group.scripts = ScriptRunner(group, bench.reactor)
+        group.scripts = ScriptRunner(group, bench.reactor.core)
         group.scripts?.add(try #require(bench.submitted.first))
         if hasGone { bench.reactor.closed(bench.connection) }
         bench.reactor.view.clients.beginTurn(of: bench.reactor)

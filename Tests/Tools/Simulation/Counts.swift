@@ -62,7 +62,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     /// Events of `Cluster`, the simulation of requests.
     case requestFaults, replies, errorReplies, givenUp, halfCloses, forwards, lostForwards
     case transactions, publications, confirmations, lateSaves, denials, proxyRepeats, scripts
-    case judgedDeadlines, judgedHouseholds, useBatches, endedOwners, reusedIDs
+    case judgedDeadlines, judgedHouseholds, useBatches, endedOwners, reusedIDs, builtScripts
     case histories
     /// Histories on which the linearizability search gave up.
     case undecided

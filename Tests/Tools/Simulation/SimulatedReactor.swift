@@ -81,8 +81,11 @@ class SimulatedReactor: ReactorHost {
     func readProcess() -> ProcessReading { ProcessReading() }
     func evict(_ client: ClientID, limit: Int) { unexpected() }
     func forward(_ forward: Forward) { unexpected() }
-    func makeScripts(for group: LocalGroup) -> any GroupScripts { AppendScripts(group, core) }
     func submit(_ request: GroupRequest) { core.submit(request) }
+
+    func run(_ program: Program, in sandbox: inout Sandbox) -> Result<RESPValue, ErrorReply> {
+        preconditionFailure("only a `Cluster` has scripts")
+    }
 
     func lookUp(_ request: Requests.ClientRequest, in id: GroupID, suitsFollower: Bool) -> Bool {
         core.lookUp(request, in: id, suitsFollower: suitsFollower)

@@ -58,28 +58,28 @@ enum Keys {
         .init(
             "TTL key",
             "Returns the seconds until a key expires.",
-            [.fast],
+            [.fast, .readsDeadline],
             price: .lookup,
             read: ttl
         ),
         .init(
             "PTTL key",
             "Returns the milliseconds until a key expires.",
-            [.fast],
+            [.fast, .readsDeadline],
             price: .lookup,
             read: ttl
         ),
         .init(
             "EXPIRETIME key",
             "Returns when a key expires, in Unix seconds.",
-            [.fast],
+            [.fast, .readsDeadline],
             price: .lookup,
             read: ttl
         ),
         .init(
             "PEXPIRETIME key",
             "Returns when a key expires, in Unix milliseconds.",
-            [.fast],
+            [.fast, .readsDeadline],
             price: .lookup,
             read: ttl
         ),
@@ -177,7 +177,7 @@ enum Keys {
         .init(
             "\(syntax) [NX|XX|GT|LT]",
             "Sets a key to expire \(when).",
-            [.fast, .renews],
+            [.fast, .renews, .readsDeadline],
             handling: handling,
             price: .expiry,
             write: expire

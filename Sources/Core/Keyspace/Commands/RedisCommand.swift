@@ -23,6 +23,8 @@ package final class RedisCommand: Sendable {
         package static var fast: Flags { Flags(rawValue: 1) }
         /// May store more, so it is refused if disk space is short. For memory its price decides.
         package static var grows: Flags { Flags(rawValue: 2) }
+        /// Returns its key's deadline, or compares it if it has an option (`Draft`).
+        package static var readsDeadline: Flags { Flags(rawValue: 4) }
         /// Treats each key alone, so the standalone port may split it by slot.
         package static var splits: Flags { Flags(rawValue: 8) }
         /// Without options it is a GET, and needs no log entry.

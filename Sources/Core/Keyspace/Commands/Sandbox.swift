@@ -3,17 +3,22 @@
 // guards hold when it is applied, the writes do what they did here.
 //
 // The first write to a key copies it into a scratch keyspace. Large keys would take too
-// long, so then the scratch becomes a copy of the whole keyspace, which shares its pages.
+// long, so then the scratch becomes a copy of the whole keyspace, which shares its pages. A key
+// that has a `Draft` is copied from there.
 
 package import HoldfastWire
 
 package struct Sandbox {
-    package private(set) var effects = Transaction()
+    private var transaction = Transaction()
     private let base: Keyspace
+    private let findDraft: (DatabaseKey) -> Draft?
+    private var drafts: [(key: DatabaseKey, draft: Draft)] = []
+    private var hasReadDeadline = false
     private var scratch: Keyspace?
     private var isWholeCopy = false
     private var guarded: Set<DatabaseKey> = []
-    private var copied: Set<DatabaseKey> = []
+    /// The keys that the script may have written.
+    package private(set) var copied: Set<DatabaseKey> = []
     private var copiedBytes = 0
     package private(set) var meter = Meter(limit: Sandbox.budget)
 
@@ -30,10 +35,26 @@ package struct Sandbox {
     private static let copiedBytesMax = 8 * 1024 * 1024
 
     /// The script sees the keyspace at one time, `now` or the keyspace's own.
-    package init(_ keyspace: Keyspace, now: MachineTime) {
+    package init(
+        _ keyspace: Keyspace,
+        now: MachineTime,
+        drafts: @escaping (DatabaseKey) -> Draft? = { _ in nil }
+    ) {
         var base = keyspace
         (base.time, base.publications) = (max(keyspace.time, now), nil)
-        self.base = base
+        (self.base, findDraft) = (base, drafts)
+    }
+
+    package var effects: Transaction {
+        var effects = transaction
+        if !drafts.isEmpty, !hasReadDeadline { effects.ignoreDeadlines() }
+        return effects
+    }
+
+    /// The copied keys as the script has left them; `nil` if they are too large.
+    package var draft: Draft? {
+        guard let scratch, !isWholeCopy, scratch.memoryBytes <= Draft.bytesMax else { return nil }
+        return Draft(keyspace: scratch)
     }
 
     private var time: MachineTime { base.time }
@@ -51,17 +72,18 @@ package struct Sandbox {
         let guards = keys.reduce(0) { $0 + Self.stepsPerGuard + 12 * $1.name.count }
         guard call.steps + guards <= Self.stepsPerCall else { throw .expensiveScript }
         try watch(keys)
+        if call.readsDeadline { hasReadDeadline = true }
         guard call.command.isWrite || isWholeCopy || keys.contains(where: copied.contains) else {
             try charge(Forecast.price(of: call, in: base))
             return base.read(call, now: time)
         }
         var own = scratch.take() ?? emptyScratch(for: call.database)
         defer { scratch = own }
-        for key in keys where !isWholeCopy && copied.insert(key).inserted { copy(key, to: &own) }
+        for key in keys where copied.insert(key).inserted && !isWholeCopy { copy(key, to: &own) }
         try charge(Forecast.price(of: call, in: own))
         let count = own.changeCount
         let reply = own.apply(call)
-        if own.changeCount != count { try effects.add(call) }
+        if own.changeCount != count { try transaction.add(call) }
         return reply
     }
 
@@ -72,7 +94,19 @@ package struct Sandbox {
     }
 
     private mutating func watch(_ keys: [DatabaseKey]) throws(ErrorReply) {
-        for key in keys where guarded.insert(key).inserted { try effects.add(base.guard(of: key)) }
+        for key in keys where guarded.insert(key).inserted {
+            guard let draft = findDraft(key) else {
+                try transaction.add(base.guard(of: key))
+                continue
+            }
+            var own = scratch.take() ?? emptyScratch(for: key.database)
+            defer { scratch = own }
+            own.copy(key, from: draft.keyspace)
+            copied.insert(key)
+            drafts.append((key, draft))
+            try charge(Price(steps: Draft.bytesMax))
+            try transaction.add(own.contentGuard(of: key))
+        }
     }
 
     private func emptyScratch(for database: UInt8) -> Keyspace {
@@ -90,16 +124,23 @@ package struct Sandbox {
             copiedBytes <= Self.copiedBytesMax
         else {
             (scratch, isWholeCopy) = (base, true)
-            for call in effects.calls { _ = scratch.apply(call) }
+            for (key, draft) in drafts { scratch.copy(key, from: draft.keyspace) }
+            for call in transaction.calls { _ = scratch.apply(call) }
             return
         }
-        let copy = scratch.insert(
-            base.records.payload(record),
-            scratch.entry(key),
-            deadline: base.records.deadline(record)
-        )
-        for member in base.members(of: record) {
-            scratch.put(base.name(of: member), base.value(of: member) ?? [], in: copy)
+        scratch.copy(key, from: base)
+    }
+}
+
+extension Keyspace {
+    fileprivate mutating func copy(_ key: DatabaseKey, from other: Keyspace) {
+        if let old = entry(key).record { remove(old) }
+        guard let record = other.find(key) else { return }
+        let deadline = other.records.deadline(record)
+        if let deadline, deadline <= time { return }
+        let copy = insert(other.records.payload(record), entry(key), deadline: deadline)
+        for member in other.members(of: record) {
+            put(other.name(of: member), other.value(of: member) ?? [], in: copy)
         }
     }
 }

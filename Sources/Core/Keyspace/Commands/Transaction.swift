@@ -11,7 +11,7 @@ package import HoldfastWire
 /// What a key was when a client watched it, or a script used it.
 package struct KeyGuard: Equatable, Sendable {
     package let key: DatabaseKey
-    /// Zero if the key did not exist.
+    /// Zero if the key did not exist. For a key of a `Draft`, it stands for the content instead.
     let version: UInt64
     /// Zero if it had none. A change of the expiry keeps the version, so that it copies no value.
     let deadline: MachineTime
@@ -43,12 +43,16 @@ package struct Transaction: Equatable, Sendable {
     package init() {}
 
     package var isWrite: Bool { calls.contains { $0.command.isWrite } }
+    package var buildsOnDrafts: Bool { guards.contains(where: \.isByContent) }
     package var grows: Bool { calls.contains { $0.command.flags.contains(.grows) } }
     package var pricingWeight: Int { calls.reduce(0) { $0 + $1.pricingWeight } }
     /// The work of a look at all its keys.
     package var pricingSteps: Int { pricingWeight * 4 * Steps.record }
     var guardSteps: Int {
-        guards.reduce(0) { $0 + Steps.record + Steps.requestByte * $1.key.name.count }
+        guards.reduce(0) {
+            $0 + Steps.record + Steps.requestByte * $1.key.name.count
+                + ($1.isByContent ? Draft.bytesMax : 0)
+        }
     }
 
     /// See `Call.limitValues`.
@@ -59,6 +63,13 @@ package struct Transaction: Equatable, Sendable {
     package mutating func add(_ condition: KeyGuard) throws(ErrorReply) {
         try reserve(condition.key.name.count, after: guards.count)
         guards.append(condition)
+    }
+
+    /// Lets the guards by content hold with any deadline.
+    mutating func ignoreDeadlines() {
+        guards = guards.map {
+            $0.isByContent ? KeyGuard(key: $0.key, version: $0.version, deadline: .zero) : $0
+        }
     }
 
     package mutating func add(_ call: Call) throws(ErrorReply) {
@@ -130,7 +141,7 @@ extension Keyspace {
     }
 
     package func holds(_ guards: [KeyGuard]) -> Bool {
-        guards.allSatisfy { self.guard(of: $0.key) == $0 }
+        guards.allSatisfy { $0.isByContent ? holds(content: $0) : self.guard(of: $0.key) == $0 }
     }
 
     /// Runs a transaction that only reads, and returns the reply to EXEC.

@@ -15,7 +15,7 @@ package final class LocalGroup {
     package internal(set) var isDirty = false
     package var memberState = MemberState.unknown
     /// `nil` until the first script.
-    var scripts: (any GroupScripts)?
+    var scripts: ScriptRunner?
     /// The position at which a leader has reported a membership without this node, since the last
     /// tick.
     package var excludedAt: LogPosition?

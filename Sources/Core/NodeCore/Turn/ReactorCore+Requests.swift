@@ -48,8 +48,8 @@ extension ReactorCore {
         }
     }
 
-    private func scripts(of group: LocalGroup) -> any GroupScripts {
-        let scripts = group.scripts ?? host.makeScripts(for: group)
+    private func scripts(of group: LocalGroup) -> ScriptRunner {
+        let scripts = group.scripts ?? ScriptRunner(group, self)
         group.scripts = scripts
         return scripts
     }

@@ -104,7 +104,8 @@ extension Command {
         case .call(let call): call.isNew ? .latest : .floor
         case .patch(let patch): patch.call.isNew ? .latest : .floor
         case .transaction(let transaction), .script(let transaction, _):
-            transaction.calls.contains(where: \.isNew) ? .latest : .floor
+            transaction.calls.contains(where: \.isNew) || transaction.buildsOnDrafts
+                ? .latest : .floor
         case .forget(let forget) where !forget.isInOwnGroup: .latest
         case .create(let create) where create.parent != nil: .latest
         case .rotate(let rotate) where rotate.grace == RotateSession.untilUsed: .latest

@@ -15,6 +15,7 @@ import RaftCore
 import Replica
 import Requests
 import Routing
+import Scripting
 import StateMachine
 import Transport
 
@@ -50,7 +51,20 @@ extension Reactor: ReactorHost {
         view.clients[forward.target.connection]?.forwarded(forward.target, .notDone)
     }
 
-    func makeScripts(for group: LocalGroup) -> any GroupScripts { ScriptRunner(group, self) }
+    func run(_ program: Program, in sandbox: inout Sandbox) -> Result<RESPValue, ErrorReply> {
+        let key = ScriptBrake.Key(sum: program.scripts[0].script.sum, database: program.database)
+        return Result { () throws(ErrorReply) in
+            // Without keys, any client can send what another node would.
+            for (_, script) in program.scripts { try node.configuration.scripts.check(script) }
+            guard !scriptBrake.refuses(key, at: now) else { throw ScriptBrake.refusal }
+            var isStopped = true
+            defer { scriptBrake.record(key, isStopped: isStopped, at: now) }
+            let reply = try program.run(in: &sandbox, view.reader)
+            isStopped = false
+            return reply
+        }
+    }
+
     func recordUnknownID(from address: ArraySlice<UInt8>) { node.guesses.record(address, at: now) }
 
     // MARK: Turns

@@ -1,6 +1,7 @@
 // Refuses a script at once while it keeps meeting its limits. Otherwise an application with one
 // endless loop would spend 10 ms for each of its requests, and all other scripts would wait.
 
+import HoldfastWire
 import RaftCore
 
 struct ScriptBrake {
@@ -17,6 +18,10 @@ struct ScriptBrake {
     private static let stopsMin = 3
     /// Then one run in this time is tried: 4 % of the time.
     private static let pauseMilliseconds: UInt64 = 250
+
+    static let refusal = ErrorReply.notDone(
+        "ERR the script has just met a limit of time, memory or size several times in a row"
+    )
 
     func refuses(_ key: Key, at now: Instant) -> Bool {
         guard let (count, last) = stops[key] else { return false }

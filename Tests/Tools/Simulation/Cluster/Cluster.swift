@@ -62,6 +62,9 @@ final class Cluster {
     private let faultWeights: [Int]
     private let trace: ((String) -> Void)?
 
+    /// Whether most visits run scripts.
+    var hasManyScripts: Bool { seed % 10 == 1 }
+
     var random: Stream
     var counts = Counts()
     var history = ListHistory()

@@ -145,6 +145,14 @@ final class ClusterNode: SimulatedReactor {
     override var now: Instant { Instant(cluster.now) }
     override var isTickNear: Bool { cluster.now + 20 * Time.millisecond > lastTick + Cluster.tick }
     override var hasSubscribers: Bool { true }
+
+    override func run(_ program: Program, in sandbox: inout Sandbox) -> Result<
+        RESPValue, ErrorReply
+    > {
+        defer { if sandbox.effects.buildsOnDrafts { cluster.counts[.builtScripts] += 1 } }
+        return Result { () throws(ErrorReply) in try program.appendOrRead(in: &sandbox) }
+    }
+
     override func isPast(_ deadline: Instant) -> Bool { cluster.random.oneIn(16) }
 
     override func requestTurn(afterPause: Bool) {

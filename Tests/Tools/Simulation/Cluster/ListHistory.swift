@@ -13,8 +13,6 @@ struct ListHistory {
             /// The client has timed out and closed its connection.
             case givenUp(at: UInt64)
             case appended(length: Int)
-            /// The same, by a script that returns no length.
-            case applied
             case read(ArraySlice<UInt8>)
         }
 
@@ -68,7 +66,6 @@ struct ListHistory {
             case .unknown, .givenUp: break
             case .notDone:
                 if ranks[number] != nil { return "\(name) took effect, but its reply denies that" }
-            case .applied: if ranks[number] == nil { return "\(name) is acknowledged, and missing" }
             case .appended(let length):
                 if ranks[number] != length { return "\(name) is not where its reply says" }
                 if length > attempt.lengthAtMessage { return "a message overtook \(name)" }

@@ -7,13 +7,14 @@ import Requests
 extension Visitor {
     func visit() {
         guard !isPhone else { return logIn() }
+        if usesProxy, cluster.hasManyScripts, !cluster.random.oneIn(4) { return meetForScripts() }
         let list = cluster.random.below(ListHistory.keys.count)
         switch cluster.random.below(port == .standalone ? 15 : 10) {
         case 0: if port == .standalone, list == 0 { countKeys() } else { expireAndDelete() }
         case 1, 2: transact(on: list)
         case 3: logOutOrSaveLate()
         case 4 where port == .standalone: savePages()
-        case 5...6 where usesProxy: runScript(on: list)
+        case 5...6 where usesProxy: meetForScripts()
         case 10...12: attachOrLogOutEverywhere()
         case 13, 14: reuseIDOrSaveLate()
         default: mix(on: list)
@@ -74,19 +75,30 @@ extension Visitor {
         }
     }
 
-    /// Runs a script as client libraries do: with its text only after NOSCRIPT.
-    private func runScript(on list: Int, command: String = "EVALSHA") {
+    /// Clients begin at the same times, so that their scripts build on each other.
+    private func meetForScripts() {
+        cluster.after(Time.second / 2 - cluster.now % (Time.second / 2)) { [self] in
+            runScripts(cluster.hasManyScripts ? 8 : 3, on: Int(cluster.now / Time.second) % 2)
+        }
+    }
+
+    /// Runs scripts as client libraries do: with their text only after NOSCRIPT.
+    private func runScripts(_ count: Int, on list: Int, command: String = "EVALSHA") {
+        guard count > 0, cluster.hasFaults || cluster.isHealed else { return later(visit) }
         let attempt = attempt(on: list)
         // Each version is new to the other nodes.
         let script = "script\(cluster.now / Time.second / 2)"
-        let text =
-            "\(command) \(script) 1 \(ListHistory.keys[list]) \(ListHistory.mark(of: attempt))"
-        send([(text, [attempt])]) { [self] replies in
+        let mark = cluster.random.oneIn(4) ? "" : " \(ListHistory.mark(of: attempt))"
+        send([("\(command) \(script) 1 \(ListHistory.keys[list])\(mark)", [attempt])]) {
+            [self] replies in
             guard let reply = replies.first else { return save(to: list, times: 2) }
-            guard reply.asError != .noScript else { return runScript(on: list, command: "EVAL") }
+            guard reply.asError != .noScript else {
+                return runScripts(count, on: list, command: "EVAL")
+            }
             cluster.counts[.scripts] += 1
-            // The next call finds the script at the same node.
-            if command == "EVAL" { runScript(on: list) } else { later(visit) }
+            guard mark.isEmpty else { return runScripts(count - 1, on: list) }
+            // What a script has read must be committed.
+            send([get(list)]) { _ in self.runScripts(count - 1, on: list) }
         }
     }
 

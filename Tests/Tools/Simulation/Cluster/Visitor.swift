@@ -145,7 +145,6 @@ final class Visitor {
             case .error(let text):
                 outcome = ErrorReply(text).effect == .unknown ? .unknown : .notDone
             case .integer(let length): outcome = .appended(length: Int(length))
-            case .ok: outcome = .applied
             case .bulk(let value): outcome = .read(value)
             case .null, .nullArray: outcome = line.text == "EXEC" ? .notDone : .read([])
             default: return expect(false, line.text, reply)

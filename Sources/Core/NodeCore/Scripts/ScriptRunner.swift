@@ -2,52 +2,59 @@
 //
 //     the run has       it is sent as          and is answered if
 //     effects           a write with guards    they hold when it is applied
-//     none              a read barrier         they hold after it
+//     used a `Draft`    the same               the same
+//     neither           a read barrier         they hold after it
 //
 // Otherwise the script runs again. A repeat of a forwarded script always goes through the log: only
 // there is it known whether the first attempt took effect, and that it never will.
 
 import Bytes
-import ClusterConfig
 import Commands
 import HoldfastWire
 import Keyspace
-import NIOCore
-import NodeBasics
-import NodeCore
 import RaftCore
 import Replica
 import Requests
 import Routing
-import Scripting
 import StateMachine
 
 /// The scripts of one group.
-final class ScriptRunner: GroupScripts {
+final class ScriptRunner {
     /// A script at its leader, through all its runs.
-    private final class Run {
+    private final class Run: QueuedScript {
         let request: GroupRequest
         let program: Program
         let envelope: Envelope?
-        let keys: [DatabaseKey]
+        let declaredKeys: [DatabaseKey]
         let arrivedAtTick: Int
         var mustBeLogged: Bool
         /// Whether its client has given it up.
         var isWithdrawn = false
+        /// How often it may fail after building on drafts. If other writes keep changing its keys,
+        /// that only wastes runs.
+        var buildsLeft: Int
 
-        init?(_ request: GroupRequest, tick: Int) {
+        init?(_ request: GroupRequest, tick: Int, at level: ClusterLevel) {
             guard case .script(let program, let envelope) = request.action else { return nil }
             self.request = request
             self.program = program
             self.envelope = envelope
-            keys = program.declaredKeys
+            declaredKeys = program.declaredKeys
+            // A watched key needs its version.
+            buildsLeft = level.hasDrafts && program.transaction.guards.isEmpty ? 2 : 0
             arrivedAtTick = tick - request.ticksWaited
             mustBeLogged = envelope?.isRepeat == true
         }
+
+        var mayBuild: Bool { buildsLeft > 0 }
+
+        func isLogged(with effects: Transaction) -> Bool {
+            mustBeLogged || !effects.calls.isEmpty || effects.buildsOnDrafts
+        }
     }
 
-    private let reactor: Reactor
-    private let group: LocalGroup
+    private unowned let core: ReactorCore
+    private unowned let group: LocalGroup
     private var queue = ScriptQueue<Run>()
     /// All that are not answered.
     private var runs: [ObjectIdentifier: Run] = [:]
@@ -58,28 +65,29 @@ final class ScriptRunner: GroupScripts {
     /// Whether the runner is in the reactor's `scriptOrder`.
     private var isScheduled = false
 
-    init(_ group: LocalGroup, _ reactor: Reactor) {
-        self.group = group
-        self.reactor = reactor
-    }
+    init(_ group: LocalGroup, _ core: ReactorCore) { (self.group, self.core) = (group, core) }
 
+    /// Returns whether the request waits here, because a script has the group to itself.
     func holds(_ request: GroupRequest) -> Bool {
         guard queue.holdsWrites, request.action.isWrite else { return false }
         heldWrites.append(request)
         return true
     }
 
+    /// Returns the waiting writes and scripts of a reactor's clients to their dispatchers.
     func withdraw(_ clients: Set<UInt64>, at index: Int) {
         for run in runs.values where run.request.isWrite(of: clients, at: index) {
             run.isWithdrawn = true
         }
         let withdrawn = heldWrites.filter { $0.isWrite(of: clients, at: index) }
         heldWrites.removeAll { $0.isWrite(of: clients, at: index) }
-        for request in withdrawn { reactor.core.send(Route.hold, to: request.target) }
+        for request in withdrawn { core.send(Route.hold, to: request.target) }
     }
 
     func add(_ request: GroupRequest) {
-        guard let run = Run(request, tick: reactor.ticks) else { preconditionFailure("no script") }
+        guard let run = Run(request, tick: core.ticks, at: group.replica.machine.level) else {
+            preconditionFailure("no script")
+        }
         runs[ObjectIdentifier(run)] = run
         queue.add(run)
         schedule()
@@ -88,18 +96,20 @@ final class ScriptRunner: GroupScripts {
     private func schedule() {
         guard queue.hasRunnable, !isScheduled else { return }
         isScheduled = true
-        reactor.core.runLater(self)
+        core.scriptOrder.append(self)
+        core.scheduleTurn()
     }
 
+    /// Runs one script, if any may run.
     func runNext() {
         isScheduled = false
         defer { schedule() }
-        guard let run = queue.next(keys: \.keys) else { return }
+        guard let run = queue.next() else { return }
         if run.isWithdrawn {
             remove(run)
-            reactor.core.send(Route.hold, to: run.request.target)
-        } else if reactor.view.isOverdue(
-            since: run.arrivedAtTick + reactor.node.configuration.timing.electionTicks
+            core.send(Route.hold, to: run.request.target)
+        } else if core.view.isOverdue(
+            since: run.arrivedAtTick + core.timeouts.election
         ) {
             finish(
                 run,
@@ -108,52 +118,31 @@ final class ScriptRunner: GroupScripts {
                 )
             )
         } else {
-            propose(evaluate(run), run)
+            let (evaluation, draft) = evaluate(run, mayBuild: run.mayBuild)
+            propose(evaluation, run, draft: proposed.count < Limits.draftsMax ? draft : nil)
         }
     }
 
-    private func evaluate(_ run: Run) -> Evaluation {
-        let key = ScriptBrake.Key(
-            sum: run.program.scripts[0].script.sum,
-            database: run.program.database
-        )
-        do {
-            // Without keys, any client can send what another node would.
-            for (_, script) in run.program.scripts {
-                try reactor.node.configuration.scripts.check(script)
-            }
-        } catch {
-            return Evaluation(refusal: error)
+    private func evaluate(_ run: Run, mayBuild: Bool) -> (Evaluation, Draft?) {
+        let now = group.replica.inspect { $0.time(at: core.host.now) }
+        var sandbox = Sandbox(group.replica.machine.keyspace, now: now) { [self] in
+            mayBuild ? queue.draft(of: $0) : nil
         }
-        guard !reactor.scriptBrake.refuses(key, at: MonotonicClock.now()) else {
-            return Evaluation(
-                refusal: .notDone(
-                    "ERR the script has just met a limit of time, memory or size "
-                        + "several times in a row"
-                )
-            )
+        let result = core.host.run(run.program, in: &sandbox)
+        let evaluation = Evaluation(result, in: sandbox) {
+            run.envelope != nil && run.isLogged(with: $0)
         }
-        let now = group.replica.inspect { $0.time(at: MonotonicClock.now()) }
-        let evaluation = Evaluation(
-            of: run.program,
-            in: group.replica.machine.keyspace,
-            now: now,
-            reader: reactor.view.reader
-        ) {
-            run.envelope != nil && (run.mustBeLogged || !$0.calls.isEmpty)
-        }
-        reactor.view.steps &+= evaluation.steps
-        reactor.scriptBrake.record(key, isStopped: evaluation.isStopped, at: MonotonicClock.now())
-        return evaluation
+        core.view.steps &+= evaluation.steps
+        return (evaluation, sandbox.draft)
     }
 
-    private func propose(_ evaluation: Evaluation, _ run: Run) {
+    private func propose(_ evaluation: Evaluation, _ run: Run, draft: Draft? = nil) {
         var input = Request.read
-        if run.mustBeLogged || !evaluation.effects.calls.isEmpty {
+        if run.isLogged(with: evaluation.effects) {
             input = .write(
                 run.envelope.map { .forwarded(evaluation.command, $0.id) } ?? evaluation.command
             )
-            queue.claim(run.keys, for: run)
+            queue.claim(evaluation.written, as: draft)
         }
         let token = group.requests.submit(
             input,
@@ -162,54 +151,58 @@ final class ScriptRunner: GroupScripts {
             into: &group.effects
         )
         proposed[token] = (run, evaluation)
-        reactor.core.markDirty(group)
+        core.markDirty(group)
     }
 
+    /// Handles the replica's answer to a run, or to a script that has waited for the leader.
     func receive(_ answer: Answer, _ token: RequestToken, for request: GroupRequest) {
         guard let (run, evaluation) = proposed.removeValue(forKey: token) else {
-            guard case .readable = answer else {
-                return reactor.core.fail(request, with: answer, group)
-            }
+            guard case .readable = answer else { return core.fail(request, with: answer, group) }
             // Only its dispatcher knows whether the client still waits.
-            return reactor.core.send(Route.hold, to: request.target)
+            return core.send(Route.hold, to: request.target)
         }
+        let hasRun = if case .applied(.value) = answer { true } else { false }
+        queue.release(evaluation.written, hasFailed: !hasRun)
+        defer { schedule() }
         switch answer {
-        case .applied(.refused(.keysChanged)): repeatLogged(run)
+        case .applied(.refused(.keysChanged)) where evaluation.effects.buildsOnDrafts:
+            run.buildsLeft -= 1
+            repeatLogged(run)
+        case .applied(.refused(.keysChanged)):
+            (run.mustBeLogged, run.buildsLeft) = (true, 0)
+            queue.starve(run)
         case .applied(.value(let logged?)):
             finish(run, .value(evaluation.wrapping(evaluation.reply(logged: logged))))
         case .applied(let outcome): finish(run, StepResult(outcome, reply: outcome.reply))
         case .readable(let lease): confirm(evaluation, run, lease)
         default:
             remove(run)
-            reactor.core.fail(request, with: answer, group)
+            core.fail(request, with: answer, group)
         }
     }
 
     private func confirm(_ first: Evaluation, _ run: Run, _ lease: Instant?) {
         var evaluation = first
         if !group.replica.machine.keyspace.holds(evaluation.effects.guards) {
-            evaluation = evaluate(run)
-            guard evaluation.effects.calls.isEmpty else {
-                return run.isWithdrawn ? repeatLogged(run) : propose(evaluation, run)
-            }
-            // A key has expired by this node's clock only, and the log must record that time.
-            guard group.replica.machine.keyspace.holds(evaluation.effects.guards) else {
-                return repeatLogged(run)
-            }
+            (evaluation, _) = evaluate(run, mayBuild: false)
+            // Its guards fail if a key has expired by this node's clock only. The log must record
+            // that time.
+            guard evaluation.effects.calls.isEmpty,
+                group.replica.machine.keyspace.holds(evaluation.effects.guards)
+            else { return repeatLogged(run) }
         }
-        if let lease, MonotonicClock.now() >= lease { return propose(evaluation, run) }
+        if let lease, core.host.now >= lease { return propose(evaluation, run) }
         finish(run, .value(evaluation.wrapping(evaluation.reply)))
     }
 
     private func repeatLogged(_ run: Run) {
         run.mustBeLogged = true
-        queue.repeat(run)
-        schedule()
+        queue.add(run)
     }
 
     private func finish(_ run: Run, _ result: StepResult) {
         remove(run)
-        reactor.core.send(result, to: run.request.target)
+        core.send(result, to: run.request.target)
     }
 
     private func remove(_ run: Run) {
@@ -217,7 +210,7 @@ final class ScriptRunner: GroupScripts {
         if queue.finish(run) {
             let held = heldWrites
             heldWrites = []
-            for request in held { reactor.core.submit(request, to: group) }
+            for request in held { core.submit(request, to: group) }
         }
         schedule()
     }

@@ -1,68 +1,22 @@
-// Runs a program against a leader's state, without changing it. The caller logs the result, or
-// confirms it with a read barrier; either way its guards must still hold.
+// Runs the scripts and commands of a program in a sandbox, within the limits of one run.
 
 import CLua
 package import Commands
 package import HoldfastWire
 package import Keyspace
-import NIOCore
-package import StateMachine
 
-/// The result of one run of a program.
-package struct Evaluation: Sendable {
-    package private(set) var effects = Transaction()
-    package private(set) var reply: RESPValue
-    /// Whether the run has met a limit or was refused, so that `reply` is the server's own error.
-    package private(set) var isStopped = false
-    /// The `Steps` of its commands.
-    package private(set) var steps = 0
-    /// The reply in RESP3, if the log needs it.
-    private var loggedReply: ArraySlice<UInt8> = []
-
-    /// `logsReply` is for a program that another node may send again.
-    package init(
-        of program: Program,
-        in keyspace: Keyspace,
-        now: MachineTime,
-        reader: RequestReader,
-        limits: ScriptLimits = ScriptLimits(),
-        logsReply: (Transaction) -> Bool = { _ in false }
-    ) {
-        let run = Run(program, Sandbox(keyspace, now: now), reader, limits)
-        do throws(ErrorReply) {
-            reply = try run.all()
-            var effects = run.sandbox.effects
-            if logsReply(effects) {
-                guard reply.size <= limits.bytes else { throw ErrorReply.largeTransaction }
-                let bytes = Self.encoded(reply)
-                try effects.reserve(bytes.count, after: 0)
-                loggedReply = bytes
-            }
-            self.effects = effects
-        } catch {
-            (reply, isStopped) = (RESPValue(error), true)
-            loggedReply = Self.encoded(reply)
-        }
-        steps = run.sandbox.meter.spent.steps
-    }
-
-    /// Creates the result of a program that may not run.
-    package init(refusal: ErrorReply) {
-        (reply, isStopped) = (RESPValue(refusal), true)
-        loggedReply = Self.encoded(reply)
-    }
-
-    private static func encoded(_ reply: RESPValue) -> ArraySlice<UInt8> {
-        var writer = ReplyWriter(buffer: ByteBuffer(), version: .three)
-        writer.value(reply)
-        return ArraySlice(writer.buffer.readableBytesView)
-    }
-
-    package var command: Command { .script(effects, reply: loggedReply) }
-
-    /// Returns the reply from the outcome of `command`, which may be that of an earlier attempt.
-    package func reply(logged: ArraySlice<UInt8>) -> RESPValue {
-        logged.elementsEqual(loggedReply) ? reply : RESPValue(parsing: logged) ?? reply
+extension Program {
+    /// Returns the reply. Throws if the run has met a limit, and its effects must be discarded.
+    package func run(
+        in sandbox: inout Sandbox,
+        _ reader: RequestReader,
+        _ limits: ScriptLimits = .init()
+    )
+        throws(ErrorReply) -> RESPValue
+    {
+        let run = Run(self, sandbox, reader, limits)
+        defer { sandbox = run.sandbox }
+        return try run.all()
     }
 }
 
