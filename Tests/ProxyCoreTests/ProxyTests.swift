@@ -24,6 +24,19 @@ struct ProxyTests {
         #expect(bench.link.requests() == ["GET a"] && client.text() == ":1\r\n:2\r\n:3\r\n")
     }
 
+    @Test("a client that stays moves to the leader of its database, between two transactions")
+    func leaderOfDatabase() {
+        bench.pulses[3]?.setLeaders([1, 3, 2])
+        let client = bench.client(sending: "SELECT 4\r\nMULTI\r\n")
+        for _ in 0..<2 { bench.link.receive("+OK\r\n") }
+        bench.tick(ProxyLimits.awayTicks)
+        client.receive("DISCARD\r\n")
+        #expect(bench.link.node == 1 && bench.link.requests().last == "DISCARD")
+        bench.link.receive("+OK\r\n")
+        client.receive("GET a\r\n")
+        #expect(bench.link.node == 3 && bench.link.requests() == ["SELECT 4"])
+    }
+
     @Test("it follows a restored cluster, but not while the old one leads, and never goes back")
     func restored() {
         var ranking = NodeRanking(

@@ -10,7 +10,7 @@ struct ClientSetup {
     private var credentials: Credentials?
     private var application: String?
     private var name: [UInt8] = []
-    private var database: Int64 = 0
+    private(set) var database: Int64 = 0
     /// The requests for all of the above.
     private var settings: [ByteBuffer] = []
     private(set) var transaction = Transaction()

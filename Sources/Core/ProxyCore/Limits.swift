@@ -54,6 +54,9 @@ package enum ProxyLimits {
     /// memory.
     static let linkBytes = 96 * 1024
     static let plainLinkBytes = 16 * 1024
+    /// How long a client keeps a link before it moves to the leader of its database. A move costs a
+    /// short connection more than it saves, and a leader that fails its clients gets them seldom.
+    static let awayTicks = 60
     /// Idle links count toward the nodes' `limits.clients`.
     static let idleLinkTicks = 1_200
 

@@ -16,10 +16,13 @@ final class Link: SocketDelegate {
     private(set) var client: ProxyClient?
     /// The tick at which it was last lent or returned, or received bytes.
     private(set) var usedAt = 0
+    private(set) var lentAt = 0
     /// Whether a client may have changed its login, database or transaction.
     var isChanged = false
     /// Whether it may differ from its client's `ClientSetup`: a refused HELLO can have logged in.
     var isUncertain = false
+    /// Whether another node leads its client's database.
+    var isAway = false
     /// The setup that its last client has left.
     private(set) var keptSetup: [ByteBuffer] = []
     /// Whether the client has got the start of the current reply.
@@ -61,7 +64,8 @@ final class Link: SocketDelegate {
     var bufferedBytes: Int { scanner.bufferedBytes }
 
     func lend(to client: ProxyClient, with setup: [ByteBuffer]) {
-        (self.client, isCounted, usedAt) = (client, true, proxy.ticks)
+        (self.client, isCounted, usedAt, lentAt) = (client, true, proxy.ticks, proxy.ticks)
+        isAway = false
         guard setup != keptSetup else { return }
         clear()
         restore(setup)

@@ -30,11 +30,6 @@ struct NodeRanking {
 
         var id: UInt64 { addresses[0].id }
         var address: Pulse.Member { addresses[failures % addresses.count] }
-
-        var leadsFirstDatabase: Bool {
-            guard let pulse else { return false }
-            return pulse.isTogether && pulse.leader == pulse.node
-        }
     }
 
     private(set) var nodes: [Node]
@@ -151,13 +146,19 @@ struct NodeRanking {
         }
     }
 
+    /// Returns the good node that leads a database, if there is one.
+    func leader(of database: Int64) -> UInt64? {
+        nodes.first { $0.pulse?.leads(database: database) == true && problem(of: $0) == nil }?.id
+    }
+
     /// Returns the nodes for a new link, best first. `failed` has just failed the client.
-    mutating func candidates(avoiding failed: UInt64?) -> [Pulse.Member] {
+    mutating func candidates(for database: Int64, avoiding failed: UInt64?) -> [Pulse.Member] {
         var choice = nodes.filter { problem(of: $0) == nil }
         if choice.isEmpty { choice = nodes.filter { $0.pulse != nil && !isSilent($0) } }
         if choice.count > 1 { choice.removeAll { $0.id == failed } }
-        // That node forwards nothing for database 0.
-        if let home = choice.first(where: \.leadsFirstDatabase) { return [home.address] }
+        if let home = choice.first(where: { $0.pulse?.leads(database: database) == true }) {
+            return [home.address]
+        }
         rotation += 1
         return choice.indices.map { choice[($0 + rotation) % choice.count].address }
     }

@@ -168,7 +168,7 @@ package final class Proxy {
     func link(for client: ProxyClient, with setup: [ByteBuffer], avoiding failed: UInt64?) -> Link?
     {
         guard pool.admits(client) else { return nil }
-        let candidates = ranking.candidates(avoiding: failed)
+        let candidates = ranking.candidates(for: client.setup.database, avoiding: failed)
         guard let first = candidates.first else { return nil }
         let idle = pool.take(to: candidates, with: setup)
         if idle == nil { counts.openedLinks += 1 }

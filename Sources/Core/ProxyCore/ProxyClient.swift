@@ -341,7 +341,9 @@ package final class ProxyClient: SocketDelegate {
     private func checkNode() {
         guard let link else { return }
         switch proxy.standing(of: link.node) {
-        case .good: break
+        case .good:
+            guard (proxy.ticks - link.lentAt).isMultiple(of: ProxyLimits.awayTicks) else { return }
+            link.isAway = proxy.ranking.leader(of: setup.database) ?? link.node != link.node
         case .gone: leaveNode(.silent, "is silent")
         case .poor:
             guard !isSubscriber, !link.isStreaming, !setup.transaction.isWatching,
@@ -368,7 +370,8 @@ package final class ProxyClient: SocketDelegate {
     }
 
     private func shareLink() {
-        guard link != nil, proxy.pool.wantsIdleLinks, !isSubscriber, setup.transaction.isEmpty
+        guard let link, link.isAway || proxy.pool.wantsIdleLinks, !isSubscriber,
+            setup.transaction.isEmpty
         else { return }
         releaseLink(keeping: nodeSetup)
     }

@@ -3,6 +3,7 @@
 
 package import Bytes
 package import HoldfastWire
+import Keyspace
 
 package struct Pulse: Equatable, Sendable {
     /// A member, and its standalone port.
@@ -30,8 +31,22 @@ package struct Pulse: Equatable, Sendable {
     package var leader: UInt64 = 0
     package var term: UInt64 = 0
     package var members: [Member] = []
+    /// A bit for each database whose group the node leads, or would lead if it were together.
+    private var ledDatabases: UInt64 = 0
 
     package init(cluster: String, node: UInt64) { (self.cluster, self.node) = (cluster, node) }
+
+    /// Takes the leader of each group.
+    package mutating func setLeaders(_ leaders: [UInt64?]) {
+        for database in 0..<Database.selectable where leaders[database % leaders.count] == node {
+            ledDatabases |= 1 << database
+        }
+    }
+
+    /// Whether the node forwards nothing for this database.
+    package func leads(database: Int64) -> Bool {
+        database == 0 ? isTogether && leader == node : ledDatabases >> database & 1 == 1
+    }
 
     package var reply: RESPValue {
         let members = members.map {
@@ -42,7 +57,7 @@ package struct Pulse: Equatable, Sendable {
             .init("level", .number(level.rawValue)), .init("ready", .integer(isReady ? 1 : 0)),
             .init("together", .integer(isTogether ? 1 : 0)), .init("leader", .number(leader)),
             .init("term", .number(term)), .init("members", .array(members)),
-            .init("restored-from", .text(restoredFrom)),
+            .init("restored-from", .text(restoredFrom)), .init("databases", .number(ledDatabases)),
         ])
     }
 
@@ -66,7 +81,7 @@ package struct Pulse: Equatable, Sendable {
         }
         level = ClusterLevel(rawValue: UInt8(clamping: number("level")))
         (isReady, isTogether) = (number("ready") == 1, number("together") == 1)
-        (leader, term) = (number("leader"), number("term"))
+        (leader, term, ledDatabases) = (number("leader"), number("term"), number("databases"))
         for case .array(let row) in rows where row.count >= 3 {
             guard
                 case (.integer(let id), .bulk(let host), .integer(let port)) = (

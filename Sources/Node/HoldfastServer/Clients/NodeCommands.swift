@@ -127,6 +127,7 @@ struct NodeCommands {
         if let leader = groups[0].leader {
             (pulse.leader, pulse.term) = (leader.rawValue, groups[0].term.rawValue)
         }
+        pulse.setLeaders(groups.map(\.leader?.rawValue))
         pulse.members = node.members.members.map {
             let host = node.members.advertised($0, to: connection.channel.localAddress).host
             return Pulse.Member(id: $0.number, host: host, port: $0.standalonePort)
