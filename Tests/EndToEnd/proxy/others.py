@@ -92,8 +92,8 @@ def check_move(nodes: Deployment) -> None:
         nodes.tool(f"{export} --sessions login:")
         keys = {key.decode() if isinstance(key, bytes) else key for key in direct.ask("KEYS", "*")}
         expect(keys == {"cache", "jobs", "login:1", session(2), session(3)}, f"after going back: {keys}")
-        command = [nodes.binaries / "holdfast", "import", source, "--database", "6", "--source-password-file", "password"]
-        done = subprocess.run([*command, "--config", nodes.config], cwd=nodes.work, capture_output=True, text=True, check=False)
+        command = f"import {source} --database 6 --source-password-file password --config {nodes.config}".split()
+        done = subprocess.run(["holdfast", *command], cwd=nodes.work, capture_output=True, text=True, check=False)
         expect("would fail here: ZADD" in done.stderr, f"an import of all keys: {done.stderr}")
 
 
