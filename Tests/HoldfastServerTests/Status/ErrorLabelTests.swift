@@ -53,6 +53,8 @@ struct ErrorLabelTests {
         let words = try String(contentsOf: page, encoding: .utf8).split(separator: "\n")
             .filter { $0.hasPrefix("| `") }
             .map { String($0.dropFirst(3).prefix(while: \.isUppercase)) }
-        #expect(Set(words).subtracting(["", "SESSION", "SET", "APPEND"]) == ErrorLabel.codes)
+        // Only the proxy replies LOADING.
+        let others = ["", "SESSION", "SET", "APPEND", "LOADING"]
+        #expect(Set(words).subtracting(others) == ErrorLabel.codes)
     }
 }
