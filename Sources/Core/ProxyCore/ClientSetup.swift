@@ -48,11 +48,11 @@ struct ClientSetup {
         Array(settings.dropFirst(credentials == nil ? 0 : 1))
     }
 
-    /// The requests that restore the setup at the old Redis. Before Redis 6, AUTH takes no name.
+    /// The requests that restore the setup at the old Redis.
     func othersRequests(withLogin: Bool) -> [ByteBuffer] {
         guard withLogin, let credentials else { return settingsWithoutLogin }
-        let login = .words("AUTH") + [credentials.user, credentials.password].compactMap(\.self)
-        return [ByteBuffer(request: login)] + settingsWithoutLogin
+        let login = OldRedis.loginRequest(name: credentials.user, password: credentials.password)
+        return [login] + settingsWithoutLogin
     }
 
     /// The requests that restore the setup at a node. A lost WATCH is among them, because its keys

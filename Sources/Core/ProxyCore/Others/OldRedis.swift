@@ -38,10 +38,11 @@ package final class OldRedis: SocketDelegate {
     /// Why it would not serve a request now; `nil` if it would, or has not been asked yet.
     package var problem: String? { failure ?? (isSilent ? "is silent" : nil) }
 
-    var loginRequest: ByteBuffer? {
-        login.map {
-            ByteBuffer(request: .words("AUTH") + [$0.name, $0.password].compactMap(\.self))
-        }
+    var loginRequest: ByteBuffer? { login.map(Self.loginRequest) }
+
+    /// Adds no name, because AUTH takes none before Redis 6.
+    static func loginRequest(name: [UInt8]?, password: [UInt8]) -> ByteBuffer {
+        ByteBuffer(request: .words("AUTH") + [name, password].compactMap(\.self))
     }
 
     func tick() {

@@ -46,8 +46,11 @@ struct Router {
             ("SUBSCRIBE PSUBSCRIBE SSUBSCRIBE MONITOR", .fixed(.messages)),
             ("UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE", .fixed(.messages)),
         ]
-        // MEMORY has its key in a subcommand. Of two equal names, the later one counts.
-        let known = CommandTable.all.filter { $0.name != "memory" }
+        // A key in a subcommand is found as in an unknown command. Of two equal names, the later
+        // one counts.
+        let known = CommandTable.all.filter {
+            $0.leaves.allSatisfy { $0.row.syntax.shape.keys.first == 0 }
+        }
         let all =
             known.map { ($0.name, Rule.keys($0.row.syntax.shape)) }
             + special.flatMap { text, rule in text.split(separator: " ").map { ("\($0)", rule) } }
