@@ -55,8 +55,8 @@ let product = """
     Sources/Storage
     LogStore: Bytes CLZ4 CLogStore NodeBasics RaftCore Sealing
     NodeData: Bytes Keyspace LogStore NodeBasics PeerWire RaftCore Sealing StateMachine
-    NodeStorage: Bytes ClusterConfig ClusterStatus Fitness Keyspace LogStore NodeBasics NodeData \
-        PeerWire RaftCore Replica Routing Sealing StateMachine TextFiles Logging \
+    NodeStorage: Bytes CAllocator ClusterConfig ClusterStatus Fitness Keyspace LogStore NodeBasics \
+        NodeData PeerWire RaftCore Replica Routing Sealing StateMachine TextFiles Logging \
         NIOConcurrencyHelpers NIOCore NIOPosix
 
     Sources/Node

@@ -28,6 +28,15 @@ struct ChecksumTests {
         #expect(compared == 2_673)
     }
 
+    @Test("they also agree on inputs that are summed in lanes")
+    func lanes() {
+        let bytes = (0..<5_000).map { UInt8(truncatingIfNeeded: $0 &* $0 >> 3 &+ $0) }
+        for end in [1_535, 1_536, 1_537, 1_538, 3_072, 3_073, 3_080, 4_999] {
+            let (part, seed) = (bytes[1..<end], UInt32(end))
+            #expect(CRC32C.checksum(part, seed: seed) == CRC32C.portableChecksum(part, seed: seed))
+        }
+    }
+
     @Test("a checksum can be continued from any position")
     func continuation() {
         let bytes = (0..<41).map { UInt8(truncatingIfNeeded: $0 * 37) }

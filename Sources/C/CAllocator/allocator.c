@@ -2,6 +2,8 @@
 
 #include "allocator.h"
 
+#include <stdio.h>
+
 // Without the background thread, memory that a thread has freed returns to the system only while that thread keeps
 // allocating: a node would keep all that its startup has read. Freed pages return within a tenth of a second, not ten: the
 // buffers of large requests would otherwise pile up to more than the data. Buffers of a MiB or more share one arena, so
@@ -39,4 +41,13 @@ bool allocator_is_sparse(const void *allocation) {
 
 void allocator_use_cache(bool is_used) {
     if (mallctl) mallctl("thread.tcache.enabled", NULL, NULL, &is_used, sizeof is_used);
+}
+
+void allocator_reuse_pages(void) {
+    unsigned arena;
+    size_t size = sizeof arena, threshold = 8 << 20;
+    char name[48];
+    if (!mallctl || mallctl("thread.arena", &arena, &size, NULL, 0)) return;
+    snprintf(name, sizeof name, "arena.%u.oversize_threshold", arena);
+    mallctl(name, NULL, NULL, &threshold, sizeof threshold);
 }

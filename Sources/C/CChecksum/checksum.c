@@ -44,3 +44,15 @@ WITH_CRC32C uint32_t checksum_crc32c(uint32_t crc, const uint8_t *bytes, size_t 
     for (; count > 0; count--, bytes++) crc = STEP_BYTE(crc, *bytes);
     return crc;
 }
+
+WITH_CRC32C void checksum_crc32c_lanes(uint32_t *first, uint32_t *second, uint32_t *third, const uint8_t *bytes, size_t count) {
+    uint32_t crc[3] = {*first, *second, *third};
+    for (size_t offset = 0; offset < count; offset += sizeof(uint64_t)) {
+        for (int lane = 0; lane < 3; lane++) {
+            uint64_t word;
+            memcpy(&word, bytes + lane * count + offset, sizeof word);
+            crc[lane] = STEP_WORD(crc[lane], word);
+        }
+    }
+    *first = crc[0], *second = crc[1], *third = crc[2];
+}

@@ -13,7 +13,7 @@ package enum CRC32C {
             guard hasInstruction, let start = buffer.baseAddress else {
                 return update(~seed, buffer)
             }
-            return checksum_crc32c(~seed, start, buffer.count)
+            return updateByInstruction(~seed, start, buffer.count)
         }
         if let contiguous { return ~contiguous }
         return portableChecksum(bytes, seed: seed)
@@ -34,6 +34,36 @@ package enum CRC32C {
     }
 
     private static let hasInstruction = checksum_has_crc32c()
+    private static let laneBytes = 512
+
+    /// The instruction takes three cycles, but a new one can start in each. So three lanes of bytes
+    /// are summed side by side. A CRC is linear: each lane's is advanced past the next, and added.
+    private static func updateByInstruction(
+        _ initial: UInt32,
+        _ start: UnsafePointer<UInt8>,
+        _ count: Int
+    ) -> UInt32 {
+        var (crc, offset) = (initial, 0)
+        while count - offset >= 3 * laneBytes {
+            var (second, third): (UInt32, UInt32) = (0, 0)
+            checksum_crc32c_lanes(&crc, &second, &third, start + offset, laneBytes)
+            crc = pastLane(pastLane(crc) ^ second) ^ third
+            offset += 3 * laneBytes
+        }
+        return checksum_crc32c(crc, start + offset, count - offset)
+    }
+
+    private static func pastLane(_ crc: UInt32) -> UInt32 {
+        (0..<4).reduce(0) { $0 ^ laneTables[$1 * 256 + Int(crc >> (8 * $1) & 0xff)] }
+    }
+
+    /// For each byte of a CRC, what a lane of zeros makes of it.
+    private static let laneTables: [UInt32] = {
+        let zeros = [UInt8](repeating: 0, count: laneBytes)
+        return (0..<4 * 256).map {
+            checksum_crc32c(UInt32($0 % 256) << (8 * ($0 / 256)), zeros, laneBytes)
+        }
+    }()
 
     @inline(__always)
     private static func step(_ crc: UInt32, _ byte: UInt8) -> UInt32 {

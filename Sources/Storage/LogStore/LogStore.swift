@@ -132,7 +132,7 @@ package final class LogStore {
             directory: directory.snapshotsPath,
             cluster: identity.node.cluster,
             keys: keys,
-            format: DirectoryFormat(directory.path)
+            format: DirectoryFormat(directory.path, level: identity.level)
         )
         try snapshots.removeUnfinished()
         for name in try snapshots.names() { snapshots.stored.record(name) }
@@ -258,9 +258,15 @@ package final class LogStore {
         let first = last.sequence + 1
         // The length of a compressed row would reveal something about its encrypted content.
         let compression: RowCodec.Compression = keys.current == nil ? .lz4 : .none
+        let hasBriefChain = compression == .none && snapshots.allowsBriefChains
         for pieces in Self.packIntoRows(pieces) {
-            let row = RowCodec.encode(pieces, after: last.chain, compressing: compression)
-            last = ChainMark(sequence: last.sequence + 1, chain: ChainHash.value(of: row))
+            let row = RowCodec.encode(
+                pieces,
+                after: last.chain,
+                compressing: compression,
+                hasBriefChain: hasBriefChain
+            )
+            last = ChainMark(sequence: last.sequence + 1, chain: RowCodec.chainValue(of: row))
             let (blob, key) = RowSeal.seal(row, sequence: last.sequence, keys)
             keyUsage.record(key, row: last.sequence)
             map.record(pieces, bytes: blob.count)

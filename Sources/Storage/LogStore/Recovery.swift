@@ -78,7 +78,7 @@ struct Recovery {
             }
             try logs[index].replay(part, sequence: found)
         }
-        last = ChainMark(sequence: found, chain: ChainHash.value(of: row))
+        last = ChainMark(sequence: found, chain: RowCodec.chainValue(of: row))
         return decoded.parts
     }
 

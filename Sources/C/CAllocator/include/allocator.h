@@ -16,3 +16,7 @@ bool allocator_is_sparse(const void *allocation);
 
 /// Switches the calling thread's cache, which would hand out the memory that was just freed.
 void allocator_use_cache(bool is_used);
+
+/// Lets the calling thread reuse the pages that it has just freed. Otherwise adjacent free buffers return to the system at
+/// once if they have a MiB together, and each new buffer begins with page faults.
+void allocator_reuse_pages(void);

@@ -11,3 +11,6 @@ bool checksum_has_crc32c(void);
 
 /// Updates `crc` with `count` bytes. Inverts neither the input nor the result.
 uint32_t checksum_crc32c(uint32_t crc, const uint8_t *bytes, size_t count);
+
+/// Updates three checksums, each with the next `count` bytes, a multiple of eight.
+void checksum_crc32c_lanes(uint32_t *first, uint32_t *second, uint32_t *third, const uint8_t *bytes, size_t count);

@@ -6,6 +6,10 @@
 // A row's chain value is the hash of all its bytes, which include the chain value of the previous
 // row. So the last value covers the whole log. The first row continues a value computed from the
 // identity.
+//
+// The cipher already authenticates each byte of a sealed row or section, and hashing them would
+// take longer than sealing. So from level 7 on their chain is *brief*: it covers the header, which
+// orders them, and the CRC-32C, which tells two versions apart.
 
 import Bytes
 

@@ -3,7 +3,7 @@
 // split over several rows. Fixed-size numbers are little-endian.
 //
 //     1 byte    format version
-//     1 byte    flags: bit 0, the body is an LZ4 block
+//     1 byte    flags: bit 0, the body is an LZ4 block; bit 1, see `chainValue`
 //     16 bytes  hash of the previous row (its "chain value", see `ChainHash`)
 //     4 bytes   length of the body before compression
 //     ...       body
@@ -56,6 +56,7 @@ enum Rebase: Hashable {
 enum RowCodec {
     static let version: UInt8 = 2
     private static let compressedFlag: UInt8 = 1
+    private static let briefChainFlag: UInt8 = 2
     private static let repairingFlag: UInt8 = 128
     /// The bytes of the header that hold the length of the body.
     private static let bodyLengthRange = 18..<22
@@ -86,9 +87,11 @@ enum RowCodec {
     static func encode(
         _ parts: ArraySlice<RowPart>,
         after chain: ChainValue,
-        compressing compression: Compression
+        compressing compression: Compression,
+        hasBriefChain: Bool = false
     ) -> [UInt8] {
-        var row = header(flags: 0, chain, capacity: parts.reduce(1_024) { $0 + $1.weight })
+        let capacity = parts.reduce(1_024) { $0 + $1.weight }
+        var row = header(flags: hasBriefChain ? briefChainFlag : 0, chain, capacity: capacity)
         let bodyStart = row.count
         row.writeCount(parts.count)
         for part in parts { write(part, into: &row) }
@@ -103,6 +106,15 @@ enum RowCodec {
         row.overwrite(UInt32(bodyBytes), at: bodyLengthRange.lowerBound)
         row.write(CRC32C.checksum(row.bytes))
         return row.bytes
+    }
+
+    /// Returns the hash that the next row has in its header. In a brief chain, the row's checksum
+    /// stands for its body.
+    static func chainValue(of row: [UInt8]) -> ChainValue {
+        let isBrief = row[1] & briefChainFlag != 0
+        return ChainHash.value(
+            of: isBrief ? row[..<bodyLengthRange.upperBound] + row.suffix(4) : row[...]
+        )
     }
 
     /// Starts a row, with a placeholder for the length of its body.
@@ -177,7 +189,7 @@ enum RowCodec {
         let version = try reader.readUInt8()
         guard version == Self.version else { throw .unknownTag(version) }
         let flags = try reader.readUInt8()
-        guard flags & ~compressedFlag == 0 else { throw .unknownTag(flags) }
+        guard flags & ~(compressedFlag | briefChainFlag) == 0 else { throw .unknownTag(flags) }
         let chain = ChainValue(high: try reader.readUInt64(), low: try reader.readUInt64())
         let bodyBytes = Int(try reader.readUInt32())
         guard bodyBytes <= Limits.rowBytesMax else { throw .tooLarge(bodyBytes) }

@@ -40,6 +40,9 @@ package struct SnapshotFiles: Sendable {
         self.init(directory: path + DataDirectory.snapshotsName, cluster: cluster, keys: keys)
     }
 
+    /// See `ChainHash`. No release that knows only whole chains opens such a directory.
+    var allowsBriefChains: Bool { format?.level ?? .first > .floor }
+
     // MARK: For callers
 
     /// Starts writing a snapshot of this node's own state.

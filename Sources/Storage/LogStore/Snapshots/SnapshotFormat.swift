@@ -12,7 +12,7 @@
 //                4 bytes   CRC-32C of the header so far
 //
 //     for each section:
-//     frame      1 byte    kind: 1 uncompressed, 2 compressed with LZ4, 3 sealed
+//     frame      1 byte    kind: 1 uncompressed, 2 compressed with LZ4, 3 and 4 sealed
 //                4 bytes   length of the section in the file
 //                4 bytes   its original length, before compression or sealing
 //                4 bytes   CRC-32C of the 9 bytes before and of the section
@@ -22,7 +22,7 @@
 //                8 bytes   number of sections
 //                8 bytes   sum of their original lengths
 //                16 bytes  chain value: a running hash of the header and of each section with its
-//                          frame (`ChainValue.continued`)
+//                          frame (`ChainValue.continued`); for kind 4, only of the frame
 //                4 bytes   CRC-32C of the trailer
 //                16 bytes  if sealed: a tag that authenticates the trailer
 //
@@ -56,6 +56,10 @@ enum SnapshotFormat {
         case uncompressed = 1
         case compressed = 2
         case sealed = 3
+        /// Sealed, in a brief chain (`ChainHash`).
+        case brief = 4
+
+        var isSealed: Bool { self == .sealed || self == .brief }
     }
 
     /// The fields that precede each section.
@@ -78,7 +82,8 @@ enum SnapshotFormat {
         mutating func add(_ framed: ArraySlice<UInt8>, originalCount: Int) {
             sections += 1
             bytes += UInt64(originalCount)
-            chain = chain.continued(by: framed)
+            let isBrief = framed.first == Kind.brief.rawValue
+            chain = chain.continued(by: isBrief ? framed.prefix(frameBytes) : framed)
         }
     }
 
@@ -108,10 +113,12 @@ enum SnapshotFormat {
     static func encode(
         section: ArraySlice<UInt8>,
         _ seal: SnapshotSeal? = nil,
-        number: UInt64 = 0
+        number: UInt64 = 0,
+        hasBriefChain: Bool = false
     ) -> [UInt8] {
         let compressed = seal == nil ? LZ4Block.compress(section) : nil
-        let kind: Kind = seal != nil ? .sealed : compressed != nil ? .compressed : .uncompressed
+        let sealed: Kind = hasBriefChain ? .brief : .sealed
+        let kind = seal != nil ? sealed : compressed != nil ? .compressed : .uncompressed
         let count = seal != nil ? section.count + SealingContext.tagByteCount : compressed?.count
         var writer = ByteWriter(capacity: frameBytes + (count ?? section.count))
         writer.write(kind.rawValue)
@@ -241,7 +248,7 @@ enum SnapshotFormat {
     ) throws(DecodeError) -> ArraySlice<UInt8> {
         try verifyChecksum(framed, frame)
         let bytes = framed[frameBytes...]
-        guard (frame.kind == .sealed) == (seal != nil) else {
+        guard frame.kind.isSealed == (seal != nil) else {
             throw .invalid("kind of a snapshot section")
         }
         if let seal {

@@ -159,7 +159,7 @@ struct SnapshotScanner {
         guard isSealedWithoutKeys else {
             return try SnapshotFormat.decodeSection(framed, frame, seal, number: totals.sections)
         }
-        guard frame.kind == .sealed else { throw .invalid("kind of a snapshot section") }
+        guard frame.kind.isSealed else { throw .invalid("kind of a snapshot section") }
         try SnapshotFormat.verifyChecksum(framed, frame)
         return []
     }

@@ -37,7 +37,12 @@ package final class SnapshotWriter {
         precondition(!isFinished)
         precondition(section.count <= Limits.snapshotSectionBytesMax)
         file.makesPauses = !isHurried
-        let framed = SnapshotFormat.encode(section: section, seal, number: totals.sections)
+        let framed = SnapshotFormat.encode(
+            section: section,
+            seal,
+            number: totals.sections,
+            hasBriefChain: files.allowsBriefChains
+        )
         totals.add(framed[...], originalCount: section.count)
         try file.append(framed[...])
     }

@@ -11,6 +11,7 @@
 // While the disk is full, the batches wait and nothing is acknowledged: a write that fails for lack
 // of space would be fatal. The same holds while a file of the log is not in its directory.
 
+import CAllocator
 package import ClusterStatus
 package import LogStore
 package import Logging
@@ -75,6 +76,7 @@ package final class DiskThread: @unchecked Sendable {
         keys.record(journal: store.keysInUse)
         pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
+        pool.submit { _ in allocator_reuse_pages() }
     }
 
     /// Queues batches, and wakes the thread even if there are none.

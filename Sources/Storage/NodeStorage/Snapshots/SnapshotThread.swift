@@ -11,6 +11,7 @@
 // loop. A snapshot must never be reported as stored or received before it is durable.
 
 package import Bytes
+import CAllocator
 import ClusterStatus
 import Glibc
 package import LogStore
@@ -86,6 +87,7 @@ package final class SnapshotThread: @unchecked Sendable {
         pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
         pool.submit { _ in
+            allocator_reuse_pages()
             // On Linux this lowers only the calling thread's priority. A failure is harmless.
             _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, Limits.snapshotNice)
         }
