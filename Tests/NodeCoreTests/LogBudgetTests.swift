@@ -24,12 +24,15 @@ struct LogBudgetTests {
         #expect(largest((120, 1_000), (110, 100)) == 1)
     }
 
-    @Test("a quarter of the budget makes a snapshot due, whatever it costs")
-    func urgent() {
+    @Test(
+        "a snapshot is due, whatever it costs, at a quarter to three fifths of the budget",
+        arguments: [(256, 12), (60, 21), (32, 30)]
+    )
+    func urgent(data: Int, limit: Int) {
         var budget = LogBudget()
-        budget.update(bytes: 51 << 20, backlog: 0, unwritten: 0)
-        for (log, expected) in [(12, nil), (13, 0)] as [(Int, Int?)] {
-            let use = LogUse(log: log << 20, state: 256 << 20)
+        budget.update(bytes: 51 << 20, reserve: data << 19, backlog: 0, unwritten: 0)
+        for (log, expected) in [(limit, nil), (limit + 1, 0)] as [(Int, Int?)] {
+            let use = LogUse(log: log << 20, state: data << 20)
             #expect(budget.largestOverBudget([use], floor: 64 << 20) == expected)
         }
     }
@@ -49,6 +52,7 @@ struct LogBudgetTests {
                 let backlog = replaced + 2 * written
                 budget.update(
                     bytes: (896 << 20) / 5 * 4 - data,
+                    reserve: data / 2,
                     backlog: backlog,
                     unwritten: unwritten
                 )
@@ -58,7 +62,8 @@ struct LogBudgetTests {
             }
             #expect((data + replaced + 2 * written) / 4 * 5 <= 896 << 20)
             if round > 2 { #expect(written > data / 5) }
-            replaced = written
+            // Without a snapshot, the writers continue until the next one is due.
+            replaced = max(written, budget.urgentBytes)
         }
     }
 }

@@ -117,6 +117,20 @@ struct MemoryGovernorTests {
         #expect(!full(resident: 340, backlog: 10).permissions.groups.isFreeing)
     }
 
+    @Test("a half-full node takes its snapshots late, unless long work waits for room")
+    func lateSnapshots() {
+        var (governor, use) = (full(resident: 200, backlog: 60), MemoryUse())
+        use.data = -128 << 20
+        governor.count(use, insteadOf: MemoryUse())
+        governor.record(LogUse(log: 60 << 20, state: 128 << 20), ofGroup: 0)
+        for isWaiting in [false, true, false] {
+            governor.hasWaitingRead = isWaiting
+            governor.read(governor.reading)
+            #expect(governor.permissions.groups.isFreeing == isWaiting)
+            #expect((governor.groupToShrink == 0) == isWaiting)
+        }
+    }
+
     @Test("a host with less memory than the manual asks for bounds the process")
     func smallHost() {
         #expect(full(resident: 300, limit: 1_024).permissions.groups.copiedBytes >> 20 == 1_499)

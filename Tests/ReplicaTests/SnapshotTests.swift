@@ -154,8 +154,8 @@ struct SnapshotTests {
         #expect(dueTicks(stateBytes: 9 * enough).isEmpty)
         policy.recordRestored(at: .zero)
         policy.recordApplied(bytes: enough, commands: 10)
-        #expect(dueTicks(stateBytes: 3 * enough).isEmpty, "large values replay quickly")
-        #expect(dueTicks(stateBytes: 2 * enough) == [minute, 2 * minute])
+        #expect(dueTicks(stateBytes: enough + 1).isEmpty, "large values replay quickly")
+        #expect(dueTicks(stateBytes: enough) == [minute, 2 * minute])
     }
 
     @Test

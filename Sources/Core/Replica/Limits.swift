@@ -94,8 +94,8 @@ package enum Limits {
     /// An automatic snapshot waits until the log has grown by an eighth of the state's size. Such
     /// snapshots therefore write at most about eight times as much as the log.
     package static let snapshotCostRatio = 8
-    /// The same for large values, which replay quickly, while memory and disk have room.
-    static let roomyCostRatio = 2
+    /// Large values replay quickly, so with enough memory and disk they wait for its whole size.
+    static let roomyCostRatio = 1
     /// Further bytes of a command add little to the time of its replay.
     static let replayedCommandBytes = 512
     /// Roughly how much faster a byte is copied than one of a small command is replayed.

@@ -63,6 +63,8 @@ package struct MemoryGovernor: Sendable {
     private var budget: LogBudget?
     /// What the long work that has begun may copy.
     private var promised = 0
+    /// Whether a long read has found no room since the last reading.
+    var hasWaitingRead = false
     /// By group number.
     private var logs: [LogUse]
     /// The logs together may have this size before their cost decides on a snapshot.
@@ -127,7 +129,15 @@ package struct MemoryGovernor: Sendable {
         guard limit > 0 else { return budget = nil }
         let bytes = min(wholeBudget, max(wholeBudget / 2, use.freeable + roomForBacklog))
         if budget == nil { budget = LogBudget() }
-        budget?.update(bytes: bytes, backlog: use.backlog, unwritten: new.unwrittenBytes)
+        // Writes of a quarter of the data fit beside a snapshot, with the values that they pin.
+        let reserve = use.wanted > 0 || hasWaitingRead ? bytes : use.data / 2
+        hasWaitingRead = false
+        budget?.update(
+            bytes: bytes,
+            reserve: reserve,
+            backlog: use.backlog,
+            unwritten: new.unwrittenBytes
+        )
     }
 
     /// Replaces a group's part of `use`.
@@ -173,7 +183,7 @@ package struct MemoryGovernor: Sendable {
         result.groups.smallAppendBytes = result.groups.allowsSmallWrites ? mebibyte / 16 : 0
         let copiedBytes = room - promised
         result.groups.copiedBytes = copiedBytes
-        result.groups.isFreeing = use.freeable > quarter
+        result.groups.isFreeing = use.freeable > budget.urgentBytes
         result.groups.followingBytes = inFlight / 4
         result.readBytes = readBytes(within: copiedBytes)
         result.overdueReadBytes = readBytes(within: copiedBytes + margin)

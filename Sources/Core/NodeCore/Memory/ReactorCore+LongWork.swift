@@ -149,6 +149,7 @@ extension ReactorCore {
             let allowed = isOverdue ? permissions.overdueReadBytes : permissions.readBytes
             return read.size.bytes ?? 0 <= allowed
         }
+        if first == nil { shared.memory.withLockedValue { $0.hasWaitingRead = true } }
         return first.map { memory.longReads.waiting.remove(at: $0) }
     }
 
