@@ -352,6 +352,9 @@ package struct Replica: Sendable {
     @inline(never) private var needsSecondPass: Bool {
         proposals.hasQueued || barriers.hasQueued || checkpoints.hasUnreported || canAskLeader
             || !dueTouches.isEmpty
+            // Otherwise a sweep of an idle group would take only one step in each tick.
+            || raft.isLeader && !proposals.hasPending(in: raft.term)
+                && machine.nextDeadline == .zero
     }
 
     @inline(never) private var isUnfinished: Bool {
