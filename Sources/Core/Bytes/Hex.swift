@@ -4,7 +4,13 @@
 package enum Hex {
     /// Returns two digits for each byte.
     package static func digits(_ bytes: some Sequence<UInt8>) -> [UInt8] {
-        bytes.flatMap { byte in [digit(byte >> 4), digit(byte & 0x0f)] }
+        var digits: [UInt8] = []
+        digits.reserveCapacity(2 * bytes.underestimatedCount)
+        for byte in bytes {
+            digits.append(digit(byte >> 4))
+            digits.append(digit(byte & 0x0f))
+        }
+        return digits
     }
 
     /// Decodes `digits`; `nil` unless they are an even number of lower-case hexadecimal digits.

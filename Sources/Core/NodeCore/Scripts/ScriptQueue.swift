@@ -76,7 +76,9 @@ struct ScriptQueue<Item: QueuedScript> {
         }
         // The order of a set differs between runs.
         woken.sort { $0.key.name.lexicographicallyPrecedes($1.key.name) }
-        for item in woken.flatMap(\.items).reversed() { runnable.prepend(item) }
+        for (_, items) in woken.reversed() {
+            for item in items.reversed() { runnable.prepend(item) }
+        }
     }
 
     /// Notes that the guards of a script that has built on nothing have failed.

@@ -201,6 +201,11 @@ enum PlacesPart: Equatable {
         if payload.word(at: key.lowerBound - 8) >= since { return (key, .twoPlaces) }
         return (key, payload.word(at: key.lowerBound - 16) >= since ? .moved : nil)
     }
+
+    /// Returns the size of a part that is only a label; `nil` for any other.
+    static func byteCount(in payload: [UInt8], endingAt end: Int) -> Int? {
+        payload[end - 1] < movedFlag ? Int(payload[end - 1]) + 1 : nil
+    }
 }
 
 extension Places {

@@ -65,6 +65,7 @@ struct SessionTail: Equatable {
         case loginID = 0x8000
     }
 
+    fileprivate static let deviceBytes = 10
     fileprivate static let tokensBytes = 73
     fileprivate static let seedBytes = 20
 }
@@ -112,7 +113,17 @@ extension SessionView {
     var isUnused: Bool { has(.unused) }
     var hasRefreshTokens: Bool { has(.tokens) }
 
-    var loginDevice: LoginDevice? { has(.device) ? tail.device : nil }
+    /// A login reads this in all sessions of its subject, so it is found from the end if possible.
+    var loginDevice: LoginDevice? {
+        guard has(.device) else { return nil }
+        let end = payload.count - fixedPartsBytes
+        guard let places = has(.places) ? PlacesPart.byteCount(in: payload, endingAt: end) : 0
+        else {
+            return tail.device
+        }
+        var reader = ByteReader(payload[..<(end - places)].suffix(SessionTail.deviceBytes))
+        return try? LoginDevice(from: &reader)
+    }
 
     /// The offset after the `PlacesPart`, if there is one.
     var placesEnd: Int? { has(.places) ? payload.count - fixedPartsBytes : nil }
