@@ -63,7 +63,7 @@ private struct Group: Sendable {
         case .write(let command, let reply): reply(machine.apply(command))
         case .read(let read, _): read(machine)
         case .readGroup(let read): read(machine, [1])
-        case .readSessions(let read): read(machine, machine.time)
+        case .readSessions(let read), .confirm(let read): read(machine, machine.time)
         case .validate(let request, let reply):
             reply(machine.validate(request, now: machine.time), machine.time, machine.dateOffset)
         case .readKeys(let call): machine.keyspace.read(call, now: machine.time)

@@ -24,6 +24,31 @@ struct ProxyTests {
         #expect(bench.link.requests() == ["GET a"] && client.text() == ":1\r\n:2\r\n:3\r\n")
     }
 
+    @Test(
+        "no write follows a save that a node may answer without a receipt",
+        arguments: [false, true]
+    )
+    func loneSave(hasSlack: Bool) {
+        bench.pulses[1]?.hasSlack = hasSlack
+        bench.tick(ProxyLimits.awayTicks)
+        let client = bench.client(sending: "SETEX a 100 1\r\n")
+        client.receive("SETEX b 100 1\r\nDEL a\r\n")
+        #expect(bench.link.requests().count == (hasSlack ? 1 : 3))
+        bench.link.receive("+OK\r\n")
+        #expect(bench.link.requests() == (hasSlack ? ["#1 SETEX b 100 1", "#2 DEL a"] : []))
+    }
+
+    @Test(
+        "an EXPIRE waits for other writes only if the nodes have a slack",
+        arguments: [false, true]
+    )
+    func timeouts(hasSlack: Bool) {
+        bench.pulses[1]?.hasSlack = hasSlack
+        bench.tick(ProxyLimits.awayTicks)
+        _ = bench.client(sending: "HSET a b 1\r\nEXPIRE a 100\r\nHSET b b 1\r\nEXPIRE b 100\r\n")
+        #expect(bench.link.requests().count == (hasSlack ? 1 : 4))
+    }
+
     @Test("a client that stays moves to the leader of its database, between two transactions")
     func leaderOfDatabase() {
         bench.pulses[3]?.setLeaders([1, 3, 2])

@@ -69,7 +69,7 @@ struct InMemoryGroup {
         case .script: return .value(.error("ERR an in-memory store runs no scripts"))
         case .read(let read, _): return .value(read(machine))
         case .readGroup(let read): return .value(read(machine, []))
-        case .readSessions(let read): return .value(read(machine, now))
+        case .readSessions(let read), .confirm(let read): return .value(read(machine, now))
         case .validate(let request, let reply):
             // As on a leader: apply the entry that the validation requires, such as a restart of
             // the idle timeout, then validate again for the reply.

@@ -20,11 +20,15 @@ package struct Envelope: Sendable {
     package var checkedAt: UInt64 = 0
     /// A proxy's: whether an error must have its code (`ErrorReply.withCode`).
     package var wantsCode = false
+    /// A proxy's: whether the write may be answered without a receipt, because none that could
+    /// overtake its repeat is sent before the reply.
+    package var mayBeRead = false
     /// Empty for commands on keys, which need no random values.
     fileprivate private(set) var seed: [UInt8]
 
     private static let seedBytes = 32
     private static let (repeatFlag, extensionFlag, codeFlag): (UInt8, UInt8, UInt8) = (1, 2, 4)
+    private static let readFlag: UInt8 = 8
     /// A proxy's number stands for so many bits of steps: more than one for each slot.
     private static let stepBits: UInt64 = 15
 
@@ -92,12 +96,13 @@ package struct Envelope: Sendable {
         var reader = ByteReader(frame.bytes(1))
         guard let checkedAt = isProxys ? try? reader.readUInt64() : 0,
             var id = try? ForwardID(from: &reader), let flags = try? reader.readUInt8(),
-            flags <= Self.repeatFlag | Self.extensionFlag | Self.codeFlag,
+            flags <= Self.repeatFlag | Self.extensionFlag | Self.codeFlag | Self.readFlag,
             flags & Self.extensionFlag == 0 || (try? id.readExtension(from: &reader)) != nil,
             reader.remaining == 0 || reader.remaining == Self.seedBytes
         else { throw .syntax }
         (self.id, isRepeat, seed) = (id, flags & Self.repeatFlag != 0, Array(reader.readRest()))
         (self.checkedAt, wantsCode) = (checkedAt, flags & Self.codeFlag != 0)
+        mayBeRead = flags & Self.readFlag != 0
         frame = frame.dropFirst(2)
     }
 
@@ -111,7 +116,8 @@ package struct Envelope: Sendable {
         if isProxys { writer.write(checkedAt) }
         id.encode(into: &writer)
         let flags = (isRepeat ? Self.repeatFlag : 0) | (id.isExtended ? Self.extensionFlag : 0)
-        writer.write(flags | (isProxys && wantsCode ? Self.codeFlag : 0))
+        let proxysFlags = (wantsCode ? Self.codeFlag : 0) | (mayBeRead ? Self.readFlag : 0)
+        writer.write(flags | (isProxys ? proxysFlags : 0))
         if id.isExtended { id.encodeExtension(into: &writer) }
         writer.write(seed)
         return writer.bytes

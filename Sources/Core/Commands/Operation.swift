@@ -75,6 +75,8 @@ package indirect enum Action: Sendable {
     case read(@Sendable (StateMachine) -> RESPValue, over: Extent? = nil)
     /// A short read of sessions, which also gets the leader's clock.
     case readSessions(@Sendable (StateMachine, MachineTime) -> RESPValue)
+    /// The same, but only the reply OK must be linearizable. Any other is given at once.
+    case confirm(@Sendable (StateMachine, MachineTime) -> RESPValue)
     /// `reply` also gets the leader's clock.
     case validate(
         ValidateSession,
@@ -95,7 +97,7 @@ package indirect enum Action: Sendable {
         case .readKeys(let call): call.suitsFollower
         case .readTransaction(let transaction): transaction.calls.allSatisfy(\.suitsFollower)
         case .read(_, let extent): extent != nil
-        case .readSessions, .validate: true
+        case .readSessions, .confirm, .validate: true
         case .write, .script, .readGroup, .backup: false
         }
     }
@@ -114,7 +116,8 @@ package indirect enum Action: Sendable {
     package var isWrite: Bool {
         switch self {
         case .write, .script: true
-        case .readKeys, .readTransaction, .read, .readSessions, .validate, .readGroup, .backup:
+        case .readKeys, .readTransaction, .read, .readSessions, .confirm, .validate, .readGroup,
+            .backup:
             false
         }
     }

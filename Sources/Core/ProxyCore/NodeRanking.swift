@@ -38,6 +38,7 @@ struct NodeRanking {
     /// The clusters that restores have replaced. One of their nodes may still run.
     private var replaced: Set<String> = []
     private(set) var level = ClusterLevel.first
+    var hasSlack: Bool { nodes.contains { $0.pulse?.hasSlack == true } }
     private var term: UInt64 = 0
     private var rotation = 0
     var ticks = 0

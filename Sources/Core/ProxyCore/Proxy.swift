@@ -202,6 +202,7 @@ package final class Proxy {
         }
         write.envelope?.id.oldest = numbers.oldest
         write.envelope?.wantsCode = ranking.level.hasErrorCodes
+        write.envelope?.mayBeRead = ranking.level.hasErrorCodes && write.mayBeRead
         write.envelope?.isRepeat = write.isInDoubt
         write.envelope?.checkedAt = checkedAt - link.createdAt
     }

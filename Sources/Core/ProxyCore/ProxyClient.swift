@@ -204,6 +204,9 @@ package final class ProxyClient: SocketDelegate {
             request.place(inTransaction: setup.transaction.isOpen)
         }
         if let isStarted = others?.start(request) { return isStarted }
+        if request.sentAt == nil, proxy.ranking.level.hasErrorCodes {
+            request.place(withSlack: proxy.ranking.hasSlack, isAlone: table.requests.count == 1)
+        }
         let isOverdue = request.isOverdue(at: proxy.ticks, progress: progressTick)
         if request !== first {
             guard !isOverdue, request.mayFollow(first), proxy.isNumbering || request.isRepeatable

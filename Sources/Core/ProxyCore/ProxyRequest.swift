@@ -15,6 +15,8 @@ final class ProxyRequest {
         case write
         /// A write that a node may answer without the log (`LazyExpire`).
         case timeout
+        /// The same for a save (`LazySave`), if it has the connection to itself.
+        case loneSave
         /// A script or a refresh (`Traits.goesAlone`).
         case loneWrite
         /// Changes the `ClientSetup`.
@@ -42,6 +44,7 @@ final class ProxyRequest {
     var setbacks = 0
     /// Whether it is a write that may have taken effect.
     var isInDoubt = false
+    private var isTimedSave = false
     /// Whether it reads a key that may have a mark, and whether its reply may begin with that.
     private(set) var readsMark = false
     var awaitsMark = false
@@ -75,6 +78,7 @@ final class ProxyRequest {
             return
         }
         (kind, needsSeed) = (Self.kind(of: command, frame, reader), command.scope == .sessions)
+        isTimedSave = command.row.redis.flatMap { LazySave.timeout(in: frame, of: $0) } != nil
         readsMark = SeenMarks.isRead(frame, of: command)
         seenMark = marks.mark(for: frame, of: command)
     }
@@ -161,7 +165,7 @@ final class ProxyRequest {
 
     var isWrite: Bool {
         switch kind {
-        case .write, .timeout, .loneWrite, .exec: true
+        case .write, .timeout, .loneSave, .loneWrite, .exec: true
         case .read, .setup, .queued, .subscribe, .quit, .refused: false
         }
     }
@@ -218,6 +222,23 @@ final class ProxyRequest {
         case .setup(.transaction(.unwatch)): kind = .queued
         case .setup(.transaction), .setup(.reset), .exec, .quit, .refused: break
         default: kind = .queued
+        }
+    }
+
+    /// Call this before its first attempt. Only with a slack for timeouts is a write that may be a
+    /// read worth the waiting of others.
+    func place(withSlack hasSlack: Bool, isAlone: Bool) {
+        switch kind {
+        case .timeout where !hasSlack: kind = .write
+        case .write where hasSlack && isAlone && isTimedSave: kind = .loneSave
+        default: break
+        }
+    }
+
+    var mayBeRead: Bool {
+        switch kind {
+        case .timeout, .loneSave: true
+        default: false
         }
     }
 

@@ -136,6 +136,33 @@ struct RedisSurfaceTests {
         }
     }
 
+    @Test("with expire-slack, a save that changes nothing is written once, at any node")
+    func unchangedSaves() async throws {
+        try await TestCluster.with(settings: ["limits: {expire-slack: 3600s}"]) { cluster in
+            for key in ["n1", "n2", "n3"] {
+                let client = try await connect(cluster, key)
+                func left(after save: String...) -> Int {
+                    // As a middleware does. A follower then has the previous save.
+                    _ = ask(client, "GET", key)
+                    client.send(command: save)
+                    #expect(reply(client) == "+OK")
+                    return Int(ask(client, "TTL", key).dropFirst()) ?? 0
+                }
+                #expect(63_900...64_000 ~= left(after: "SETEX", key, "64000", "a"))
+                #expect(67_500...67_600 ~= left(after: "SET", key, "a", "ex", "64000"))
+                let deadline = ask(client, "PEXPIRETIME", key)
+                _ = left(after: "PSETEX", key, "64010000", "a")
+                #expect(ask(client, "PEXPIRETIME", key) == deadline)
+                #expect(1_601...1_700 ~= left(after: "SET", key, "a", "PX", "1600000"))
+                #expect(1_500...1_600 ~= left(after: "SETEX", key, "1600", "b"))
+                #expect(1_500...1_600 ~= left(after: "SET", key, "b", "EX", "1600", "XX"))
+                #expect(left(after: "SET", key, "b") == -1)
+                #expect(1_601...1_700 ~= left(after: "SETEX", key, "1600", "b"))
+                #expect(ask(client, "SETEX", key, "0", "b").hasPrefix("-ERR invalid expire time"))
+            }
+        }
+    }
+
     @Test("scripts count once through a crash, all nodes publish, and the placement stays")
     func together() async throws {
         // An election on a slow machine must not end a request.

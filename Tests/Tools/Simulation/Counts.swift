@@ -63,6 +63,7 @@ package enum Counter: Int, CaseIterable, Sendable {
     case requestFaults, replies, errorReplies, givenUp, halfCloses, forwards, lostForwards
     case transactions, publications, confirmations, lateSaves, denials, proxyRepeats, scripts
     case judgedDeadlines, judgedHouseholds, useBatches, endedOwners, reusedIDs, builtScripts
+    case repeatedSaves
     case histories
     /// Histories on which the linearizability search gave up.
     case undecided

@@ -27,6 +27,8 @@ package struct Pulse: Equatable, Sendable {
     package var isReady = false
     /// Whether database 0 is in group 0.
     package var isTogether = false
+    /// Whether the node has a slack for timeouts, and so may answer a save without the log.
+    package var hasSlack = false
     /// The leader of group 0, which every node has, and its term; 0 if the node knows none.
     package var leader: UInt64 = 0
     package var term: UInt64 = 0
@@ -58,6 +60,7 @@ package struct Pulse: Equatable, Sendable {
             .init("together", .integer(isTogether ? 1 : 0)), .init("leader", .number(leader)),
             .init("term", .number(term)), .init("members", .array(members)),
             .init("restored-from", .text(restoredFrom)), .init("databases", .number(ledDatabases)),
+            .init("slack", .integer(hasSlack ? 1 : 0)),
         ])
     }
 
@@ -81,6 +84,7 @@ package struct Pulse: Equatable, Sendable {
         }
         level = ClusterLevel(rawValue: UInt8(clamping: number("level")))
         (isReady, isTogether) = (number("ready") == 1, number("together") == 1)
+        hasSlack = number("slack") == 1
         (leader, term, ledDatabases) = (number("leader"), number("term"), number("databases"))
         for case .array(let row) in rows where row.count >= 3 {
             guard

@@ -62,7 +62,7 @@ extension KeyedOperation {
         case .script(let program, _):
             writer.write(PinnedKind.program.rawValue)
             program.encode(into: &writer)
-        case .write, .read, .readSessions, .validate, .readGroup, .backup:
+        case .write, .read, .readSessions, .confirm, .validate, .readGroup, .backup:
             preconditionFailure("only requests on keys are pinned")
         }
         let (bytes, size) = (writer.bytes, 2_000)

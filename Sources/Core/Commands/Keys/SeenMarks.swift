@@ -82,7 +82,7 @@ extension KeyedOperation {
     }
 
     /// The client's request no longer means the action to another node.
-    private func pinned(_ action: Action) -> KeyedOperation {
+    func pinned(_ action: Action) -> KeyedOperation {
         var step = self
         (step.action, step.isPinned) = (action, true)
         return step

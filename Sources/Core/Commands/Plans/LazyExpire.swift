@@ -30,18 +30,20 @@ package final class LazyExpire: Plan {
         _ reader: RequestReader,
         slackMax: Int
     ) {
-        guard case .timeout(let unit) = command.handling, frame.count == 3 else { return nil }
+        guard case .timeout(let unit) = command.handling, frame.count == 3,
+            let accepted = Self.timesToLive(frame.integer(2), unit, slackMax)
+        else { return nil }
+        (key, self.accepted, self.reader, self.scope) = (frame.bytes(1), accepted, reader, scope)
+    }
+
+    /// Returns those that satisfy a timeout of `number` times `unit` milliseconds.
+    static func timesToLive(_ number: Int64?, _ unit: Int64, _ slackMax: Int) -> ClosedRange<Int64>?
+    {
         // The bound, centuries in either unit, rules out overflows.
-        guard let number = frame.integer(2), 0..<(1 << 43) / unit ~= number else {
-            return nil
-        }
+        guard let number, 0..<(1 << 43) / unit ~= number else { return nil }
         let timeout = number * unit
-        let slack = min(Int64(slackMax), timeout / Self.slackDivisor)
-        guard slack > 0 else { return nil }
-        key = frame.bytes(1)
-        accepted = timeout...timeout + slack
-        self.reader = reader
-        self.scope = scope
+        let slack = min(Int64(slackMax), timeout / slackDivisor)
+        return slack > 0 ? timeout...timeout + slack : nil
     }
 
     package func start() -> PlanMove { run("PTTL") }

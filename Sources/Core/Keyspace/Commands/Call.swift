@@ -83,7 +83,7 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
     }
 
     /// Returns the call with one argument replaced by the concatenation of `parts`.
-    func replacing(_ position: Int, with parts: [ArraySlice<UInt8>]) -> Call {
+    package func replacing(_ position: Int, with parts: [ArraySlice<UInt8>]) -> Call {
         let old = self[position]
         let growth = parts.reduce(-old.count) { $0 + $1.count }
         var writer = ByteWriter(capacity: storage.count + growth)

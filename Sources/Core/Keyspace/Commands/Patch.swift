@@ -77,6 +77,18 @@ package struct Patch: Equatable, Sendable {
 }
 
 extension Keyspace {
+    /// Returns the milliseconds that a key has left, if it has this value; -1 if it has no timeout.
+    /// Returns `nil` during an import, which must learn of each save.
+    package func timeToLive(of key: DatabaseKey, holding value: ArraySlice<UInt8>, now: MachineTime)
+        -> Int64?
+    {
+        guard !isImporting(key.database), let record = find(key),
+            let stored = try? string(of: record),
+            stored.span.bytes.isEqual(to: value.span.bytes)
+        else { return nil }
+        return records.deadline(record).map { Int64($0.duration(since: now).count) } ?? -1
+    }
+
     /// Removes the key of a patch that lacks its base: the save has overwritten its value, and may
     /// have been a logout. It leaves no mark, so the next whole save takes effect.
     package mutating func removeOutdatedValue(of patch: Patch) {

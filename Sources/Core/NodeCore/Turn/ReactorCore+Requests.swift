@@ -45,6 +45,7 @@ extension ReactorCore {
         case .redirect(let leader): route(request, .follows(leader))
         case .hold: send(Route.hold, to: request.target)
         case .script: scripts(of: group).add(request)
+        case .answered(let reply): send(reply, to: request.target)
         }
     }
 

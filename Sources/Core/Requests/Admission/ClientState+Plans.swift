@@ -47,7 +47,8 @@ extension ClientState {
             of: command,
             in: scope,
             reader,
-            slackMax: request.once?.isRepeat == true ? 0 : node.expireSlack
+            slackMax: request.once.map { $0.isLazyTimeout && !$0.isRepeat } == false
+                ? 0 : node.expireSlack
         ) {
             // As a read, so that the page views of a shared connection do not wait for each other.
             request.plan = plan
@@ -57,6 +58,16 @@ extension ClientState {
         if !request.rule.isWrite, call.keyPositions.underestimatedCount == 1 {
             request.rule.key = call.key.map { Self.hash(ofKey: $0.name) }
         }
+    }
+
+    /// Lets a save that has its connection to itself skip the log (`LazySave`). Later requests wait
+    /// for it, since it may write in a second step.
+    func planLoneSave(_ request: ClientRequest) {
+        guard !isFromNode, request.once.map({ $0.envelope.mayBeRead && !$0.isRepeat }) != false,
+            case .keyed(let save)? = request.operation,
+            let plan = LazySave(save, request.frame, in: scope, reader, slackMax: node.expireSlack)
+        else { return }
+        (request.plan, request.rule.isExclusive) = (plan, true)
     }
 
     /// Lets a read of a session also read its mark. Returns the step to run.

@@ -190,7 +190,9 @@ package final class ClientState {
                 noteRefusal(of: try? reader.read(frame, of: command), reason)
                 return refuse(finish(once, with: reason), closes: origin.mayUseSentinels)
             }
-            if let once, case .timeout = command.handling { once.confine(to: frame.bytes(1)[...]) }
+            if let once, case .timeout = command.handling, once.isLazyTimeout {
+                once.confine(to: frame.bytes(1)[...])
+            }
             let scope = scope(of: command)
             if mayLookUp, once == nil, let lookup = reader.lookup(frame, of: command, in: scope) {
                 let request = ClientRequest(lookup, frame, command, tick: node.ticks, at: now)

@@ -30,6 +30,9 @@ final class ProxyWrite {
     }
 
     var isRepeat: Bool { envelope.isRepeat }
+    /// Whether the proxy sends this EXPIRE only beside others. It does so with all of them until it
+    /// may use the flags of this format.
+    var isLazyTimeout: Bool { envelope.mayBeRead || !envelope.wantsCode }
 
     func nextStep() -> Int {
         defer { stepCount += 1 }

@@ -130,6 +130,10 @@ package final class Dispatcher {
             let request = pipeline.startNext(unsentBytes: unsent, admitsWrites: postponed.isEmpty)
         else { return .blocked }
         if let write = request.once { checkDelay(of: write) }
+        if node.expireSlack > 0, pipeline.count == 1, client?.unstartedInput == UnstartedInput.none
+        {
+            state.planLoneSave(request)
+        }
         switch state.start(request) {
         case .step(let operation): run(operation, for: request)
         case .lookup: lookUp(request)

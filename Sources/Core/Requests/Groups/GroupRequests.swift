@@ -10,7 +10,7 @@
 
 import Bytes
 package import Commands
-import HoldfastWire
+package import HoldfastWire
 package import Keyspace
 import NIOCore
 package import RaftCore
@@ -46,6 +46,7 @@ package final class GroupRequests {
         case hold
         /// The script may run now.
         case script
+        case answered(RESPValue)
     }
 
     private struct Pending {
@@ -91,6 +92,10 @@ package final class GroupRequests {
         hasInput: Bool,
         into effects: inout ReplicaEffects
     ) -> Submission {
+        if case .confirm(let read) = request.action {
+            let guess = replica.inspect { read($0.machine, $0.time) }
+            if guess != .ok { return .answered(guess) }
+        }
         // Redirect without waiting for the group's turn, unless that could overtake an earlier
         // request.
         if let leader = redirectTarget, !hasInput, !hasAnswers,
@@ -113,7 +118,7 @@ package final class GroupRequests {
             if replica.isLeader, replica.machine.level >= .floor { return .script }
             // A script waits for a leader, and for its state, as a read does.
             submit(.read, for: request, to: &replica, into: &effects)
-        case .readKeys, .readTransaction, .read, .readSessions, .readGroup, .backup:
+        case .readKeys, .readTransaction, .read, .readSessions, .confirm, .readGroup, .backup:
             read(request, at: &replica, into: &effects)
         }
         return .accepted
@@ -339,7 +344,8 @@ package final class GroupRequests {
         switch action {
         case .backup: return (.backup, nil)
         case .read(let read, _): return (.result(.value(read(machine))), nil)
-        case .readSessions(let read): return (.result(.value(read(machine, now))), nil)
+        case .readSessions(let read), .confirm(let read):
+            return (.result(.value(read(machine, now))), nil)
         case .validate(let proof, let reply):
             let validation = machine.validate(proof, now: now)
             guard validation.followUp == .answer else { return (.again, nil) }

@@ -124,6 +124,7 @@ struct NodeCommands {
             && reactor.view.access.stage == .member
             && node.fitness.withLockedValue(\.judgement.sendsClientsAway) == nil
         pulse.isTogether = reactor.view.isTogether == true
+        pulse.hasSlack = reactor.view.expireSlack > 0
         if let leader = groups[0].leader {
             (pulse.leader, pulse.term) = (leader.rawValue, groups[0].term.rawValue)
         }

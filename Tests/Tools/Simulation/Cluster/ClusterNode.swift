@@ -90,6 +90,8 @@ final class ClusterNode: SimulatedReactor {
 
     var pulse: Pulse {
         var pulse = Pulse(cluster: "simulated", node: id.rawValue)
+        // A proxy may not have heard of the slack yet.
+        pulse.hasSlack = id.rawValue == 1
         (pulse.level, pulse.isReady) = (view.level, view.access.stage == .member)
         (pulse.isTogether, pulse.members) = (cluster.isTogether, cluster.members)
         if let leader = core.directory.entries[0].leader {

@@ -59,6 +59,22 @@ extension Visitor {
         }
     }
 
+    /// Saves two values in turns, each alone, so that a node may take a save for a read. One that
+    /// has not applied the last save yet still has the other value.
+    func saveAgain(_ key: String, _ values: ArraySlice<Int> = [1, 1, 1, 2, 1]) {
+        guard let value = values.first else {
+            return send([("GETDEL \(key)", [])]) { [self] replies in
+                later(visit)
+                guard let reply = replies.first, reply.asError == nil else { return }
+                cluster.counts[.repeatedSaves] += 1
+                expect(reply == .text("1"), "the value of the last save", reply)
+            }
+        }
+        send([("SET \(key) \(value) EX 600", [])]) { [self] replies in
+            if replies == [.ok] { saveAgain(key, values.dropFirst()) } else { later(visit) }
+        }
+    }
+
     private func saveLate(_ key: String) {
         let save = cluster.random.pick([
             ["SET \(key) 1 EX 50"], ["MULTI", "DEL \(key)", "HSET \(key) user 1", "EXEC"],

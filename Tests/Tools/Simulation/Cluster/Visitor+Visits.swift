@@ -13,7 +13,8 @@ extension Visitor {
         case 0: if port == .standalone, list == 0 { countKeys() } else { expireAndDelete() }
         case 1, 2: transact(on: list)
         case 3: logOutOrSaveLate()
-        case 4 where port == .standalone: savePages()
+        case 4 where port == .standalone:
+            if list == 0 { savePages() } else { saveAgain("again:\(number):\(cluster.now)") }
         case 5...6 where usesProxy: meetForScripts()
         case 10...12: attachOrLogOutEverywhere()
         case 13, 14: reuseIDOrSaveLate()
