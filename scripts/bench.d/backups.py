@@ -46,7 +46,7 @@ def pages(options: argparse.Namespace) -> dict[str, float]:
             return sum(map(len, pool.map(functools.partial(visit, seconds=SECONDS, is_paced=False), workers)))
 
         cluster.start().wait_until_balanced()
-        workers = list(pool.map(lambda number: Pages(Connection(cluster.standalone_port), number, "pages"), range(WORKERS)))
+        workers = list(pool.map(lambda number: Pages(Connection(cluster.standalone_port), number), range(WORKERS)))
         rates, after = [], rate()
         for number in range(options.rounds):
             say(f"round {number + 1} of {options.rounds} ...")

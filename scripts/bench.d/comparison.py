@@ -182,7 +182,7 @@ def measure(options: argparse.Namespace) -> tuple[dict[str, object], list[str]]:
     report["cases"] = cases
     lines = list(table(medians, texts))
     if not options.seconds and not options.least_requests:
-        figures, headline = real.measure(options, ("pages", "sessions"))
+        figures, headline = real.measure(options, ("pages", "sessions"), rounds=1)
         report, lines = report | figures, [*headline, "", *lines]
     if options.etcd:
         report["etcd-set"] = etcd_writes(options)

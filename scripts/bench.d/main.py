@@ -12,7 +12,6 @@ import against  # noqa: E402
 import api  # noqa: E402
 import backups  # noqa: E402
 import bars  # noqa: E402
-import commands  # noqa: E402
 import comparison  # noqa: E402
 import counts  # noqa: E402
 import failover  # noqa: E402
@@ -67,7 +66,7 @@ def parse():
         parser.add_argument(name, action="store_true")
     kind = parser.add_mutually_exclusive_group()
     modules = (snapshots, validates, pipelines, tls, memory, failover, latency, gateway, api, surface, logins, bars, growth,
-               freeze, counts, real, backups, others, commands)
+               freeze, counts, real, backups, others)
     for module in modules:
         kind.add_argument(f"--{module.__name__}", dest="module", action="store_const", const=module)
     parser.add_argument("--against", type=lambda text: pathlib.Path(text).absolute())
@@ -76,8 +75,8 @@ def parse():
     options.module = options.module or (against if options.against else comparison)
     options.rounds = options.rounds or getattr(options.module, "ROUNDS", 5)
     options.least_requests, options.requests = options.requests or 0, options.requests or 100_000
-    if options.module in (bars, commands) and not options.redisraft:
-        parser.error("--bars and --commands need --redisraft")
+    if options.module is bars and not options.redisraft:
+        parser.error("--bars needs --redisraft")
     if options.plain and options.module is not bars:
         parser.error("--plain needs --bars")
     if options.against and options.module not in (against, bars, real):

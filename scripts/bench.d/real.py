@@ -2,11 +2,14 @@
 import argparse
 import contextlib
 import functools
+import itertools
 import os
 import pathlib
 import re
 import secrets
+import select
 import ssl
+import statistics
 import subprocess
 import tempfile
 import time
@@ -15,38 +18,47 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import background
-from harness import say
+import commands
+from harness import Failed, expect, say
 from load import Figures
 from resp import Connection
-from servers import Cluster, redis, redis_raft, running
+from servers import Cluster, proxy, redis, redis_raft, running
 from throughput import SYNCED
-from visits import MIXES, WORKERS, Pages, Sessions
+from visits import WORKERS, Pages, Saves, Sessions
 
-SECONDS = 40
+ROUNDS, SECONDS, CLIENTS = 3, 20, 50
 COLUMNS = {
     "rate": "highest rate", "p50": "p50 ms", "p99": "p99 ms", "microseconds": "CPU µs", "peer-bytes": "to peers",
     "disk-bytes": "to a disk",
 }
 # The default granularity, and that of the guides.
 POLICIES = {"sessions": "--idle 30m", "touch 5m": "--idle 26m --touch 5m"}
+# Each load, and the one with which it is the same for the other stores.
+LOADS = {"pages": "pages", "slack": "pages", "proxied": "pages", "saves": "saves", "sessions": "sessions", "touch 5m": "sessions"}
 Worker = Pages | Sessions
 
 
 @contextlib.contextmanager
-def serving(options: argparse.Namespace, name: str, policy: str) -> Iterator[tuple[Any, Callable[[], Connection]]]:
-    """Yields a new server, and a function that connects to it. Its first node leads database 0."""
+def serving(options: argparse.Namespace, name: str, load: str) -> Iterator[tuple[list[int], Callable[[], Connection]]]:
+    """Yields the processes of a new server, and a function that connects to it. Its first node leads database 0."""
     with tempfile.TemporaryDirectory(dir=options.work) as folder:
         work = pathlib.Path(folder)
         if name.startswith("redis"):
             peer = redis(work, 6399, *SYNCED) if name == "redis" else redis_raft(work, options.redisraft, (6392, 6393, 6394))
             with running(peer):
-                yield peer, lambda: Connection(peer.port)
+                yield peer.processes, lambda: Connection(peer.port)
             return
-        text = options.together.replace("  peers: tls", "  peers: tls" + "\n  clients: tls" * bool(policy))
-        programs = options.against if name == "earlier" else options.binaries
-        with running(Cluster(programs, work, name, text + "\nlimits: {max-memory: 256MiB}\n")) as cluster:
+        text = options.together.replace("  peers: tls", "  peers: tls" + "\n  clients: tls" * (load in POLICIES))
+        text += "\nlimits: {max-memory: 256MiB" + ", expire-slack: 60s" * (load == "slack") + "}\n"
+        with running(Cluster(options.against if name == "earlier" else options.binaries, work, name, text)) as cluster:
             cluster.start().wait_until_balanced()
-            yield cluster, add_users(cluster, policy) if policy else lambda: Connection(cluster.standalone_port)
+            if load in POLICIES:
+                yield cluster.processes, add_users(cluster, POLICIES[load])
+            elif load == "proxied":
+                with running(proxy(cluster, commands.PROXY)) as front:
+                    yield [*cluster.processes, *front.processes], lambda: Connection(front.port)
+            else:
+                yield cluster.processes, lambda: Connection(cluster.standalone_port)
 
 
 def add_users(cluster: Cluster, policy: str) -> Callable[[], Connection]:
@@ -82,7 +94,7 @@ def usage(work: pathlib.Path, processes: list[int], workers: list[Worker]) -> Fi
     sockets = subprocess.run(["ss", "-tinpO"], capture_output=True, text=True, check=True).stdout
     return {
         "microseconds": 1e4 * sum(int(ticks) for text in read("stat") for ticks in text.rpartition(")")[2].split()[11:15]),
-        "disk-bytes": written_bytes(work, read("io")) / len(processes),
+        "disk-bytes": written_bytes(work, read("io")) / min(3, len(processes)),
         "peer-bytes": sum(
             int(sent) for port, process, sent in re.findall(r":(\d+) +users:.*?pid=(\d+).*bytes_sent:(\d+)", sockets)
             if int(process) in processes and int(port) not in clients
@@ -103,40 +115,90 @@ def visit(worker: Worker, seconds: float, is_paced: bool) -> list[float]:
     return took
 
 
+def flood(workers: list[Saves | Sessions], connect: Callable[[], Connection], count: int) -> float:
+    """Returns the rate of `count` requests. One thread sends them all, so that the clients leave the processors to the servers."""
+    connections = [connect() for _ in range(CLIENTS)]
+    sockets = {connection.socket.fileno(): connection.socket for connection in connections}
+    requests = (worker.request() for worker in itertools.cycle(workers))
+    began, answered = time.monotonic(), 0
+    with select.epoll() as poller:
+        for socket in sockets.values():
+            socket.settimeout(None)
+            poller.register(socket, select.EPOLLIN)
+            socket.sendall(next(requests))
+        while answered < count:
+            events = poller.poll(60)
+            expect(bool(events), "no reply for a minute")
+            for descriptor, _ in events:
+                # A server writes a short reply at once.
+                reply = sockets[descriptor].recv(4_096)
+                if workers[0].expected not in reply or not reply.endswith(b"\r\n"):
+                    raise Failed(f"a wrong reply: {reply!r}")
+                sockets[descriptor].sendall(next(requests))
+                answered += 1
+    return answered / (time.monotonic() - began)
+
+
 def measure_one(options: argparse.Namespace, load: str, name: str) -> Figures:
     seconds = options.seconds or SECONDS
-    with serving(options, name, POLICIES.get(load, "")) as (server, connect), ThreadPoolExecutor(WORKERS) as pool:
-        def create(number: int) -> Worker:
-            if load in MIXES:
-                return Pages(connect(), number, load)
-            return Sessions(connect(), number, "web" * isinstance(server, Cluster))
+    with serving(options, name, load) as (processes, connect), ThreadPoolExecutor(WORKERS) as pool:
+        def create(number: int) -> Any:
+            if load in POLICIES:
+                return Sessions(connect(), number, "" if name.startswith("redis") else "web")
+            return (Saves if load == "saves" else Pages)(connect(), number)
 
         def run(seconds: float, is_paced: bool = True) -> list[float]:
             return sorted(sum(pool.map(functools.partial(visit, seconds=seconds, is_paced=is_paced), workers), []))
 
         workers = list(pool.map(create, range(WORKERS)))
         run(workers[0].warm_up)
-        before = usage(options.work, server.processes, workers)
+        before = usage(options.work, processes, workers)
         took = run(seconds)
-        after = usage(options.work, server.processes, workers)
+        after = usage(options.work, processes, workers)
         found: Figures = {figure: round((after[figure] - before[figure]) / len(took)) for figure in after}
-        found["rate"] = round(len(run(seconds / 8, is_paced=False)) * 8 / seconds)
+        if LOADS[load] == "pages":
+            found["rate"] = round(len(run(5, is_paced=False)) / 5)
+        else:
+            # Four times the data include the snapshots or rewrites that saves cause.
+            found["rate"] = round(flood(workers, connect, 4 * Saves.count if load == "saves" else Sessions.count))
         return found | {f"p{share}": round(took[len(took) * share // 100] * 1e3, 1) for share in (50, 99)}
 
 
-def measure(options: argparse.Namespace, loads: tuple[str, ...] = (*MIXES, *POLICIES)) -> tuple[dict[str, object], list[str]]:
+def measure(options: argparse.Namespace, loads: tuple[str, ...] = tuple(LOADS), rounds: int = 0) -> tuple[dict[str, object], list[str]]:
+    names = ["redis", *["redisraft"] * bool(options.redisraft), "holdfast", *["earlier"] * bool(options.against)]
+    runs: dict[tuple[str, str], list[Figures]] = {
+        (load, name): [] for load in loads for name in names
+        if re.search(options.match or "", f"{load} {name}") and (LOADS[load] == load or not name.startswith("redis"))
+    }
+    for number in range(rounds or options.rounds):
+        for (load, name), found in runs.items():
+            say(f"round {number + 1}: {load} on {name} ...")
+            try:
+                found.append(measure_one(options, load, name))
+            except (Failed, OSError) as error:
+                # RedisRaft sometimes loses its leader at the peak.
+                if name != "redisraft":
+                    raise
+                say(f"{error}; once more ...")
+                found.append(measure_one(options, load, name))
     cases: list[dict[str, object]] = []
-    lines = [f"{'':<24}" + "".join(f"{title:>14}" for title in COLUMNS.values())]
-    for load in loads:
-        for name in ["redis", *["redisraft"] * bool(options.redisraft), "holdfast", *["earlier"] * bool(options.against)]:
-            is_repeat = load == "touch 5m" and name.startswith("redis")
-            if re.search(options.match or "", f"{load} {name}") and not is_repeat:
-                say(f"{load} on {name} ...")
-                found = measure_one(options, load, name)
-                cases.append(dict(found, load=load, server=name))
-                lines.append(f"{load:<12}{name:<12}" + "".join(f"{found[figure]:>14,}" for figure in COLUMNS))
-    lines.append("CPU time of all servers, and bytes: for each page or validation at the usual rate")
-    if not re.search(options.match or "", "background"):
-        return {"real": cases}, lines
-    costs = background.measure(options)
-    return {"real": cases, "background": costs}, lines + background.lines(costs)
+    lines = [f"{'':<24}" + "".join(f"{title:>14}" for title in COLUMNS.values()) + f"{'rate':>7}{'CPU':>7}"]
+    for (load, name), found in runs.items():
+        medians = {figure: statistics.median_low(each[figure] for each in found) for figure in COLUMNS}
+        theirs = runs.get((LOADS[load], "redisraft"), [])
+        ratios = {
+            f"{figure}-ratio": round(statistics.median(own[figure] / peer[figure] for own, peer in zip(found, theirs, strict=True)), 2)
+            for figure in ("rate", "microseconds") if theirs
+        }
+        cases.append({**medians, **ratios, "load": load, "server": name})
+        cells = [f"{medians[figure]:>14,}" for figure in COLUMNS] + [f"{ratio:>7.2f}" for ratio in ratios.values()]
+        lines.append(f"{load:<12}{name:<12}" + "".join(cells))
+    lines.append("CPU time of all servers, and bytes: for each visit at the usual rate. The last columns are ratios to RedisRaft")
+    report: dict[str, object] = {"real": cases}
+    if not rounds and re.search(options.match or "", "commands"):
+        report["commands"], table = commands.measure(options)
+        lines += ["", *table]
+    if re.search(options.match or "", "background"):
+        report["background"] = costs = background.measure(options)
+        lines += background.lines(costs)
+    return report, lines

@@ -1,15 +1,16 @@
-"""The two real loads: what one worker stores, and what it sends for a visit. Every reply is checked."""
+"""The real loads: what one worker stores, and what it sends for a visit. Every reply is checked."""
 import base64
+import itertools
 import random
 
 from harness import expect
-from resp import Connection, fields
+from resp import Connection, encode, fields
 
 WORKERS = 20
 # The shares of the saves that are unchanged, and that change a few bytes in one place. The rest are new.
 # Of twenty pages, let one change a counter, one set a flash message and one show it. A flash changes both ends of a
-# value. On other pages Flask-Session and Rails save the same value, and Laravel saves the page's URL.
-MIXES = {"pages": (0.7, 0.25), "flask": (0.85, 0.05), "laravel": (0, 0.9), "new values": (0, 0)}
+# value. On other pages Flask-Session and Rails save the same value.
+UNCHANGED, PATCHED = 0.7, 0.25
 
 
 class Pages:
@@ -17,8 +18,8 @@ class Pages:
 
     count, rate, warm_up = 8_000, 300, 10
 
-    def __init__(self, connection: Connection, number: int, mix: str) -> None:
-        self.connection, self.dice, self.mix = connection, random.Random(number), MIXES[mix]
+    def __init__(self, connection: Connection, number: int) -> None:
+        self.connection, self.dice = connection, random.Random(number)
         self.values = {f"session:{index}": self.text(2_000, 30_000) for index in range(number, self.count, WORKERS)}
         self.keys = list(self.values)
         for key, value in self.values.items():
@@ -31,10 +32,27 @@ class Pages:
         key, kind, at = self.dice.choice(self.keys), self.dice.random(), self.dice.randrange(1_500)
         old = self.values[key]
         expect(self.connection.ask("GET", key) == old, f"{key} has a wrong value")
-        if kind >= self.mix[0]:
-            is_new = kind >= sum(self.mix)
+        if kind >= UNCHANGED:
+            is_new = kind >= UNCHANGED + PATCHED
             self.values[key] = self.text(2_000, 30_000) if is_new else old[:at] + self.text(20, 60) + old[at + 40:]
         self.connection.ask("SETEX", key, 1440, self.values[key])
+
+
+class Saves(Pages):
+    """Each save replaces the whole value, as that of an encrypted session does."""
+
+    expected = b"+OK\r\n"
+
+    def __init__(self, connection: Connection, number: int) -> None:
+        super().__init__(connection, number)
+        self.texts = [value.encode() for value in self.values.values()]
+
+    def request(self) -> bytes:
+        return encode("SETEX", self.dice.choice(self.keys), 1440, self.dice.choice(self.texts))
+
+    def visit(self) -> None:
+        self.connection.socket.sendall(self.request())
+        expect(self.connection.read() == "OK", "a save has failed")
 
 
 class Sessions:
@@ -55,11 +73,16 @@ class Sessions:
             else:
                 connection.ask_all([("SETEX", name, 1800, "x" * 256) for name in names])
             self.ids += names
+        self.expected = b"\r\nvalid\r\n" if policy else b"$256\r\n"
+        # A second use within the peak would write nothing, so each session has its turn.
+        self.turns = itertools.cycle([encode(*self.words(session)) for session in self.dice.sample(self.ids, len(self.ids))])
+
+    def words(self, session: str) -> tuple[object, ...]:
+        return ("SESSION", "VALIDATE", session, "IP", "192.0.2.1") if self.policy else ("GETEX", session, "EX", 1800)
+
+    def request(self) -> bytes:
+        return next(self.turns)
 
     def visit(self) -> None:
-        session = self.dice.choice(self.ids)
-        if self.policy:
-            is_valid = fields(self.connection.ask("SESSION", "VALIDATE", session, "IP", "192.0.2.1"))["status"] == "valid"
-        else:
-            is_valid = self.connection.ask("GETEX", session, "EX", 1800) is not None
-        expect(is_valid, "a session is lost")
+        reply = self.connection.ask(*self.words(self.dice.choice(self.ids)))
+        expect(fields(reply)["status"] == "valid" if self.policy else reply is not None, "a session is lost")

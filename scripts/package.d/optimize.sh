@@ -23,7 +23,7 @@ optimize_server() {
     say "optimizing, step 2 of 3: running benchmarks ..."
     # The compiler takes code that has not run for rare, and makes it small instead of fast.
     train --against "$PROFILES" --rounds 3
-    train --real --match "(pages|new values|sessions|touch 5m) holdfast" --seconds 20
+    train --real --match "(pages|slack|saves|sessions) holdfast|commands" --rounds 1 --seconds 10 --requests 40000
     train --api --rounds 1 --requests 10000 --sessions 100000
     train --surface --rounds 1 --requests 10000
     train --gateway --rounds 1
