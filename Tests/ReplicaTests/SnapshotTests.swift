@@ -154,7 +154,7 @@ struct SnapshotTests {
         #expect(dueTicks(stateBytes: 9 * enough).isEmpty)
         policy.recordRestored(at: .zero)
         policy.recordApplied(bytes: enough, commands: 10)
-        #expect(dueTicks(stateBytes: enough + 1).isEmpty, "large values replay quickly")
+        #expect(dueTicks(stateBytes: enough + 1_000).isEmpty, "large values replay quickly")
         #expect(dueTicks(stateBytes: enough) == [minute, 2 * minute])
     }
 

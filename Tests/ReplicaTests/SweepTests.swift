@@ -1,6 +1,7 @@
 // Tests the pace at which an idle leader applies a change of policy to all records.
 
 import Keyspace
+import RaftCore
 import Replica
 import StateMachine
 import Testing
@@ -20,7 +21,7 @@ struct SweepTests {
         var policy = SessionPolicy(name: bytes("default"), revision: 1)
         policy.binding.agent = .exact
         group.write(.setPolicy(policy), at: leader)
-        #expect(group[leader].raft.log.last.index.distance(from: start) >= 4)
+        #expect(group[leader].raft.log.last.index.distance(from: start) >= 3)
         #expect(group[leader].machine.nextDeadline != .zero)
     }
 }

@@ -26,6 +26,8 @@ package protocol DispatchClient: AnyObject {
     /// Whether the client's user was removed or changed since its login.
     var hasLoginEnded: Bool { get }
     var unstartedInput: Dispatcher.UnstartedInput { get }
+    /// Whether more has arrived behind the requests in the pipeline.
+    var hasUnparsedBytes: Bool { get }
     /// Returns the cluster port of a node, as this client reaches it.
     func endpoint(of node: NodeID) -> (host: String, port: Int)?
 
@@ -130,8 +132,7 @@ package final class Dispatcher {
             let request = pipeline.startNext(unsentBytes: unsent, admitsWrites: postponed.isEmpty)
         else { return .blocked }
         if let write = request.once { checkDelay(of: write) }
-        if node.expireSlack > 0, pipeline.count == 1, client?.unstartedInput == UnstartedInput.none
-        {
+        if node.expireSlack > 0, pipeline.count == 1, client?.hasUnparsedBytes == false {
             state.planLoneSave(request)
         }
         switch state.start(request) {

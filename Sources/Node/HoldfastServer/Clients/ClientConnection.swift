@@ -132,6 +132,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         serveLater()
     }
 
+    var hasUnparsedBytes: Bool { parser.bufferedBytes > 0 }
     var unstartedInput: Dispatcher.UnstartedInput {
         isQueued || hold != nil ? .requests : parser.bufferedBytes > 0 ? .partial : .none
     }

@@ -105,6 +105,7 @@ final class LocalCall: DispatchClient, TurnTaker {
     var hasInputEnded: Bool { caller?.socket.hasInputEnded.load(ordering: .acquiring) == true }
     var isReading: Bool { true }
     var hasLoginEnded: Bool { activity.http?.user.map(reactor.node.users.isCurrent) == false }
+    var hasUnparsedBytes: Bool { false }
     var unstartedInput: Dispatcher.UnstartedInput { .requests }
 
     func endpoint(of node: NodeID) -> (host: String, port: Int)? { nil }

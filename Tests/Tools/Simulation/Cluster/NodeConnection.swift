@@ -45,6 +45,7 @@ final class NodeConnection: DispatchClient, TurnTaker, ReplySender {
 
     var hasLoginEnded: Bool { false }
 
+    var hasUnparsedBytes: Bool { parser.bufferedBytes > 0 }
     var unstartedInput: Dispatcher.UnstartedInput {
         isQueued || holdsParsing ? .requests : parser.bufferedBytes > 0 ? .partial : .none
     }
