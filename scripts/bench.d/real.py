@@ -116,7 +116,7 @@ def visit(worker: Worker, seconds: float, is_paced: bool) -> list[float]:
 
 
 def flood(workers: list[Saves | Sessions], connect: Callable[[], Connection], count: int) -> float:
-    """Returns the rate of `count` requests. One thread sends them all, so that the clients leave the processors to the servers."""
+    """Returns the rate of `count` requests. One thread sends them all, to leave the processors to the servers."""
     connections = [connect() for _ in range(CLIENTS)]
     sockets = {connection.socket.fileno(): connection.socket for connection in connections}
     requests = (worker.request() for worker in itertools.cycle(workers))
@@ -164,7 +164,10 @@ def measure_one(options: argparse.Namespace, load: str, name: str) -> Figures:
         return found | {f"p{share}": round(took[len(took) * share // 100] * 1e3, 1) for share in (50, 99)}
 
 
-def measure(options: argparse.Namespace, loads: tuple[str, ...] = tuple(LOADS), rounds: int = 0) -> tuple[dict[str, object], list[str]]:
+def measure(
+    options: argparse.Namespace, loads: tuple[str, ...] = tuple(LOADS), rounds: int = 0
+) -> tuple[dict[str, object], list[str]]:
+    """With `rounds`, it is the first part of another benchmark, which has its own commands."""
     names = ["redis", *["redisraft"] * bool(options.redisraft), "holdfast", *["earlier"] * bool(options.against)]
     runs: dict[tuple[str, str], list[Figures]] = {
         (load, name): [] for load in loads for name in names
@@ -185,10 +188,10 @@ def measure(options: argparse.Namespace, loads: tuple[str, ...] = tuple(LOADS), 
     lines = [f"{'':<24}" + "".join(f"{title:>14}" for title in COLUMNS.values()) + f"{'rate':>7}{'CPU':>7}"]
     for (load, name), found in runs.items():
         medians = {figure: statistics.median_low(each[figure] for each in found) for figure in COLUMNS}
-        theirs = runs.get((LOADS[load], "redisraft"), [])
+        pairs = list(zip(found, runs.get((LOADS[load], "redisraft"), []), strict=False))
         ratios = {
-            f"{figure}-ratio": round(statistics.median(own[figure] / peer[figure] for own, peer in zip(found, theirs, strict=True)), 2)
-            for figure in ("rate", "microseconds") if theirs
+            f"{figure}-ratio": round(statistics.median(own[figure] / peer[figure] for own, peer in pairs), 2)
+            for figure in ("rate", "microseconds") if pairs
         }
         cases.append({**medians, **ratios, "load": load, "server": name})
         cells = [f"{medians[figure]:>14,}" for figure in COLUMNS] + [f"{ratio:>7.2f}" for ratio in ratios.values()]
