@@ -17,7 +17,7 @@ from service import TIMEOUT_SECONDS, direct, percent_slow, require_success, slow
 SETTINGS = "groups: 12\ndatabase-0: together\n"
 HTTP_PORT, SENTINEL_PORT, PROXY_PORT = 7401, 7501, 6379
 CONTROL_SECONDS, GRACE_SECONDS, RETURN_SECONDS = 6, 10, 300
-HAPROXY = pathlib.Path(__file__).parents[2] / "docs/examples/failover/haproxy.cfg"
+HAPROXY = pathlib.Path(__file__).parents[2] / "Tests/EndToEnd/proxy/haproxy.cfg"
 
 
 def prepare(cluster: Cluster) -> None:
@@ -30,7 +30,7 @@ def prepare(cluster: Cluster) -> None:
 
 @contextlib.contextmanager
 def haproxy(cluster: Cluster) -> Iterator[None]:
-    """Runs the manual's configuration, with the members as its servers."""
+    """Runs haproxy, with the members as its servers."""
     def for_members(first: re.Match[str]) -> str:
         return "".join(first[0].replace("n1", node.name).replace("127.0.0.1", node.host) for node in cluster.members)
 

@@ -1,5 +1,5 @@
 // Kills nodes under clients that do not retry: at a standalone port, through the Sentinel ports,
-// and behind haproxy with its example configuration.
+// and behind haproxy.
 
 import Bytes
 import ClusterConfig

@@ -127,7 +127,7 @@ struct Proxy {
     /// Starts haproxy in front of the standalone ports.
     static func haproxy(_ cluster: TestCluster) throws -> Proxy {
         let proxy = try Proxy("haproxy", cluster)
-        let url = URL.checkout("docs/examples/failover/haproxy.cfg")
+        let url = URL.checkout("Tests/EndToEnd/proxy/haproxy.cfg")
         var text = try String(contentsOf: url, encoding: .utf8).replacing(
             ":6379",
             with: ":\(proxy.port)"

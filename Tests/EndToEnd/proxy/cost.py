@@ -1,4 +1,4 @@
-"""Measures the proxy beside the manual's haproxy."""
+"""Measures the proxy beside haproxy."""
 import contextlib
 import os
 import pathlib
@@ -29,7 +29,7 @@ def pages(nodes: Deployment, port: int, pid: int) -> tuple[float, float]:
 
 
 def check_rate(nodes: Deployment) -> None:
-    text = with_our_ports((ROOT / "docs/examples/failover/haproxy.cfg").read_text(), SHIFT).replace(f":{PORT}", f":{OTHER_PORT}")
+    text = with_our_ports((ROOT / "Tests/EndToEnd/proxy/haproxy.cfg").read_text(), SHIFT).replace(f":{PORT}", f":{OTHER_PORT}")
     text = re.sub(r"(?m)^(    default-server .*)", r"\1 ssl check-ssl ca-file ca.pem", text)
     (nodes.work / "haproxy.cfg").write_text(text)
     with nodes.proxy() as ours, running(nodes.work, OTHER_PORT, "haproxy", "-db", "-f", "haproxy.cfg") as theirs:

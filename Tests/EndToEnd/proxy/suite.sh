@@ -6,7 +6,7 @@
 # replies without a majority. `scripts/chaos proxied` and `scripts/prove middlewares` inject the other faults.
 # With an old Redis it moves in and back, and stops each side.
 #
-# Then it measures pages (a GET and a SETEX of 16 KB) beside the manual's haproxy, and its memory with 1,000 clients. It fails
+# Then it measures pages (a GET and a SETEX of 16 KB) beside haproxy, and its memory with 1,000 clients. It fails
 # below 0.8 of haproxy's rate, and from 50 MiB on while the clients take turns.
 #
 #   --short  leaves out the measurements and the outage

@@ -50,7 +50,7 @@ struct RemovalTests {
         for _ in 0..<3 { bench.reactor.checkRemoval(from: group) }
         #expect(group.memberState == .removed)
         #expect(bench.words.all(with: report).count == 1)
-        // The manual's haproxy leaves a node 3.5 s after it was last ready.
+        // The haproxy of our tests leaves a node 3.5 s after it was last ready.
         bench.loop.advanceTime(by: .seconds(5))
         #expect(!bench.node.users.stage(isPlaced: true).hasLeft)
         bench.loop.advanceTime(by: .seconds(1))
