@@ -140,7 +140,7 @@ class Run:
         (site.folder / "settings").write_text(settings)
         stack.enter_context(application.start(site))
         if cluster and application.has_rule:
-            cluster.command(*guide.rule(application.headings[-1]))
+            cluster.tool("", *guide.rule(application.headings[-1]))
         check_session(user, application.has_lock, address)
         self.results[name][store] = ["login", "update", *["lock"] * application.has_lock, "logout"]
 

@@ -49,10 +49,6 @@ class Cluster(Nodes):
         self.address = NODES["n1"]
         self.ports = NODES | ({"n4": 17204} if is_spread else {})
 
-    def command(self, *arguments: str) -> str:
-        """Runs `holdfast`, with this cluster's file in place of CONFIG."""
-        return self.run(self.binaries / "holdfast", *(self.config if word == "CONFIG" else word for word in arguments))
-
     def prevented(self) -> int:
         report = json.loads(self.tool("session-keys list --json"))
         return sum(each["prevented"] for each in report["rules"] + report["recognized"])

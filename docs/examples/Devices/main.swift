@@ -50,7 +50,7 @@ var cookies = HoldfastSessionMiddleware<Context>.Configuration()
 cookies.isSecure = false
 cookies.cookieName = "session"
 cookies.origin = { request, _ in
-    // Only our proxy can connect, and it writes the last entry. The browser can forge the others.
+    // Only the reverse proxy can connect, and it writes the last entry. Others may be forged.
     let forwarded = request.headers[HTTPField.Name("X-Forwarded-For")!] ?? "127.0.0.1"
     let address = forwarded.split(whereSeparator: { $0 == "," || $0 == " " }).last
     return Origin(ip: address.map { String($0) }, agent: request.headers[.userAgent])

@@ -103,7 +103,7 @@ def tokens(session: Object) -> Object:
 class Backend(BaseHTTPRequestHandler):
     def origin(self) -> Object:
         """The phone's address and user agent, for the dashboard and for reports of a theft."""
-        # Only our proxy can connect, and it writes the last entry. The phone can forge the others.
+        # Only the reverse proxy can connect, and it writes the last entry. Others may be forged.
         address = ",".join(self.headers.get_all("X-Forwarded-For", [])).rpartition(",")[2].strip()
         agent = self.headers.get("User-Agent", "").encode("latin-1").decode(errors="replace")
         return {"ip": address or self.client_address[0], "agent": agent or None}

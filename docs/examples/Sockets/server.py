@@ -97,7 +97,7 @@ async def echo(socket: Any) -> None:
     # Before version 14 of websockets, a socket has no `request`.
     headers = socket.request.headers if hasattr(socket, "request") else socket.request_headers
     cookie = re.search(r"(?:^|; )session=([^;]*)", "; ".join(headers.get_all("Cookie")))
-    # Only our proxy can connect, and it writes the last entry. The browser can forge the others.
+    # Only the reverse proxy can connect, and it writes the last entry. Others may be forged.
     address = ",".join(headers.get_all("X-Forwarded-For")).rpartition(",")[2].strip() or socket.remote_address[0]
     agent = " ".join(headers.get_all("User-Agent")).encode(errors="surrogateescape").decode(errors="replace")
     session = await asyncio.to_thread(holdfast, "validate", id=cookie[1] if cookie else "", ip=address, agent=agent or None)

@@ -68,7 +68,7 @@ def holdfast(operation: str, **members: Any) -> Object:
 
 
 def origin() -> Object:
-    # Only our proxy can connect, and it writes the last entry. The browser can forge the others.
+    # Only the reverse proxy can connect, and it writes the last entry. Others may be forged.
     address = request.headers.get("X-Forwarded-For", "").rpartition(",")[2].strip()
     return {"ip": address or request.remote_addr, "agent": request.headers.get("User-Agent") or None}
 
