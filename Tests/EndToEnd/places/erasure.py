@@ -79,7 +79,8 @@ def restore(site: Site, backup: str) -> None:
 
 
 def try_erasure(site: Site) -> None:
-    (forget,), backup = CODE["erasure"], "holdfast backup FILE --config CONFIG"
+    (line,) = CODE["erasure"]
+    forget, backup = f"{line} --config CONFIG", "holdfast backup FILE --config CONFIG"
     ids, bystander = live(site), site.api("sessions", subject="bystander")["id"]
     disks = site.data
     follow(site, backup, FILE="before")

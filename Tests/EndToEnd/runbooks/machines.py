@@ -94,13 +94,13 @@ class Cluster:
         self.cleanup.callback(process.kill)
         return process
 
-    def start(self, node: Node, line: str = "holdfastd --config CONFIG --node n1", named: str = "n1") -> None:
-        """Starts a node with a line that calls it `named`. Returns when it listens, or has ended."""
+    def start(self, node: Node, line: str = "holdfastd --config CONFIG --node n1") -> None:
+        """Starts a node with a line that calls it n1. Returns when it listens, or has ended."""
         def is_listening() -> bool:
             with socket.create_connection((node.host, CLUSTER_PORT), 1):
                 return True
 
-        node.process = self.background(self.shell.use(line, **{named: node.name}), node.log)
+        node.process = self.background(self.shell.use(line, n1=node.name), node.log)
         wait(lambda: node.process.poll() is not None or is_listening(), f"{node.name} listens")
 
     def start_all(self) -> None:
@@ -129,13 +129,14 @@ class Cluster:
 
     def restart_each(self, *settings: str) -> None:
         """Changes settings, and restarts the nodes as upgrade.md says."""
-        can_stop, kill, start, ready = CODE["upgrade"]
+        can_stop, restart, ready = CODE["upgrade"]
+        expect(self.shell.use(restart) == "systemctl restart holdfast", f"'{restart}' restarts the service")
         self.configure(*settings)
         for node in self.nodes:
             self.shell.repeat(self.shell.use(can_stop, n1=node.name))
-            self.run(kill, PID=node.process.pid)
+            self.stop(node)
             expect(node.exit_code() == 0, f"{node.name} exits with 0")
-            self.start(node, start)
+            self.start(node)
             self.shell.repeat(ready)
             self.wait_until_healthy()
 

@@ -18,9 +18,8 @@ EXCLUDED = {
     "backup#Set it up": "needs machines with systemd: see scripts/package --test disaster",
     "containers": "needs an image and a container runtime: see scripts/package --test",
     "erasure": "needs unencrypted disks to search: scripts/prove places runs its commands",
-    "install": "except 'Start the nodes', needs machines with apt and systemd: see scripts/package --test",
+    "install": "needs machines with apt and systemd: see scripts/package --test",
     "kubernetes": "needs kubelets: scripts/package --test kubernetes follows its steps",
-    "members": "its invitations need machines with systemd: see scripts/package --test invitations",
     "monitoring#Prometheus": "configures Prometheus, not a cluster",
 }
 

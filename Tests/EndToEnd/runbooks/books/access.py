@@ -23,19 +23,18 @@ def become_operator(cluster: Cluster) -> None:
     cluster.client.login = ("ops", password(cluster.run("holdfast users add ops --role operator")))
 
 
-@runbook("install#Start the nodes", "overview#See the state", "monitoring")
-def new_cluster(cluster: Cluster, init: str, start: str, ready: str, add_user: str, *others: str) -> None:
-    hosts = {f"db{n + 1}.example.com": node.host for n, node in enumerate(cluster.nodes[:3])}
-    flags = [node.host for node in cluster.nodes[3:]] + ["--directory . --data data"]
+@runbook("install", "overview#See the state", "monitoring")
+def new_cluster(cluster: Cluster, *others: str) -> None:
+    flags = [node.host for node in cluster.nodes] + ["--directory . --data data"]
     if cluster.is_placed:
         flags += [inline("install", "--replicas"), inline("install", "--zones")]
-    cluster.run(init, " ".join(flags), **hosts)
+    cluster.run("holdfast init", " ".join(flags))
     (cluster.folder / "holdfast.yaml").rename(cluster.folder / "CONFIG")
     for node in cluster.nodes:
-        # The machines share a file system here.
-        cluster.start(node, f"{cluster.shell.use(start)} --data {node.data}")
-    cluster.shell.repeat(ready)
-    cluster.client.login = ("web", password(cluster.run(add_user)))
+        # The machines share a file system here, so they need no invitations.
+        cluster.start(node, f"holdfastd --node n1 --data {node.data}")
+    cluster.shell.repeat("holdfast ready")
+    cluster.client.login = ("web", password(cluster.run("holdfast users add web --role app")))
     cluster.run("holdfast certs ca > ca.pem")
     cluster.client.authority = cluster.folder / "ca.pem"
     cluster.use()

@@ -8,6 +8,10 @@ from shell import expect
 
 REMOTE = "store:backups"
 SECRET = "only-for-this-test"
+# A single backup through pipes, as 'holdfast backup --help' describes it.
+UPLOAD = "holdfast backup - | rclone rcat REMOTE/NAME.unverified"
+CONFIRM = "rclone cat REMOTE/NAME.unverified | holdfast verify - --record && rclone moveto REMOTE/NAME.unverified REMOTE/NAME"
+RESTORE = "rclone cat REMOTE/NAME | holdfast restore - --keep-sessions --node n1"
 
 
 def start_store(cluster: Cluster) -> None:
@@ -29,19 +33,19 @@ def start_store(cluster: Cluster) -> None:
 
 
 @runbook("backup#An object store")
-def object_store(cluster: Cluster, copy: str, upload: str, confirm: str, restore: str) -> None:
+def object_store(cluster: Cluster, copy: str) -> None:
     def named(line: str, name: str) -> str:
         return cluster.shell.use(line, REMOTE=REMOTE).replace("NAME", name)
 
     cluster.begin()
     start_store(cluster)
-    cluster.run(named(upload, "good"))
-    cluster.run(named(confirm, "good"))
+    cluster.run(named(UPLOAD, "good"))
+    cluster.run(named(CONFIRM, "good"))
 
     # rclone stores whatever has arrived when its input ends, and exits with 0.
     for name, length in ("empty", 0), ("short", 1000), ("almost", -1):
-        cluster.shell.attempt(named(upload, name).replace("|", f"| head -c {length} |"))
-        refusal = cluster.shell.attempt(named(confirm, name))
+        cluster.shell.attempt(named(UPLOAD, name).replace("|", f"| head -c {length} |"))
+        refusal = cluster.shell.attempt(named(CONFIRM, name))
         expect(refusal.returncode == 65 and "cut short" in refusal.stderr, f"the upload '{name}' is refused as cut short")
     names = set(cluster.run(f"rclone lsf {REMOTE}").split())
     expect(names == {"good", "empty.unverified", "short.unverified", "almost.unverified"}, f"only one good backup: {names}")
@@ -50,6 +54,6 @@ def object_store(cluster: Cluster, copy: str, upload: str, confirm: str, restore
     cluster.run(copy, REMOTE=REMOTE)
     cluster.run(f"rclone copy {REMOTE}/copy fetched")
     expect(f"{len(cluster.client.live)} sessions" in cluster.run("holdfast verify fetched"), "the copy has the log")
-    cluster.run(named(upload, "good"))
-    cluster.run(named(confirm, "good"))
-    restore_all(cluster, named(restore, "good"))
+    cluster.run(named(UPLOAD, "good"))
+    cluster.run(named(CONFIRM, "good"))
+    restore_all(cluster, named(RESTORE, "good"))

@@ -9,7 +9,7 @@ from shell import expect, wait
 
 
 @runbook("upgrade")
-def new_release(cluster: Cluster, _can_stop: str, _kill: str, _start: str, _ready: str) -> None:
+def new_release(cluster: Cluster, _can_stop: str, _restart: str, _ready: str) -> None:
     def are_final() -> list[bool]:
         replies = [cluster.client.ask(node.host, "HOLDFAST", "UPGRADE", "STATUS", port=CLUSTER_PORT) for node in cluster.nodes]
         return [each["level"] == each["understands"] for each in map(fields, replies)]
