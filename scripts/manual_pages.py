@@ -124,11 +124,18 @@ def on_page_read_source(page: Any, config: Any) -> str:
     return pages[page.file.src_uri]
 
 
+def is_searched(location: str) -> bool:
+    """Leaves out the pages that would outrank the guides, because Debian's theme cannot give a page less weight.
+
+    These are the source files, and the decisions. The search still finds a decision by its title, in their index.
+    """
+    path = unquote(location.split("#")[0]).removesuffix(".html")
+    # The page of a source file or folder is PATH.html.
+    return not (ROOT / path).exists() and not re.match(r"docs/decisions/\d", path)
+
+
 def on_post_build(config: Any) -> None:
-    """Removes source files from the search, where they would outrank the guides."""
     file = pathlib.Path(config["site_dir"], "search/search_index.json")
     index = json.loads(file.read_text())
-    # The page of a source file or folder is PATH.html.
-    paths = (unquote(entry["location"].split("#")[0]).removesuffix(".html") for entry in index["docs"])
-    index["docs"] = [entry for entry, path in zip(index["docs"], paths, strict=True) if not (ROOT / path).exists()]
+    index["docs"] = [entry for entry in index["docs"] if is_searched(entry["location"])]
     file.write_text(json.dumps(index))
