@@ -13,6 +13,7 @@ extension Backup {
         do {
             try BackupLogWriter.claim(file)
             while true {
+                try await waitForSeed()
                 let known = await cluster.connect()
                 let follower = try BackupFollower(
                     known,
@@ -38,6 +39,22 @@ extension Backup {
             }
         } catch let error as LogStoreError {
             fail(FatalReason(error))
+        }
+    }
+
+    /// A follower may start before the nodes, or while they are too busy to check its password.
+    private func waitForSeed() async throws {
+        let seeds = cluster.nodes.map { ($0.host, $0.port) }
+        guard !seeds.isEmpty else { return }
+        for attempt in 0... {
+            do {
+                _ = try await KnownCluster(seeds: seeds, using: cluster.encryptionForSeeds)
+                return
+            } catch {
+                if error.isDenial { return }
+                if attempt % 60 == 0 { reportError("waiting for a --node address: \(error)") }
+            }
+            try await Task.sleep(for: .seconds(1))
         }
     }
 
