@@ -257,6 +257,9 @@ package struct StateMachine: Sendable {
         )
     }
 
+    /// The sessions as users count them: also the keys of middlewares.
+    package var sessionCount: Int { gauges.sessions + keyspace.sessionKeys.keyCount }
+
     package var eventBytes: Int { events.byteCount }
     package var memoryBytes: Int {
         keyspace.memoryBytes + events.byteCount + subjects.memoryBytes + agents.memoryBytes

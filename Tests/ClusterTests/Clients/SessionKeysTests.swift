@@ -81,7 +81,8 @@ struct SessionKeysTests {
             let restore = "restore \(backup) --groups 8 --node n1 --data \(cluster.data("new"))"
             let some = try tool("\(restore)1 --keep-sessions --revoked \(list)", cluster)
             for part in [
-                "23 values", "ended 40 sessions", "3 keys of the backup", "in database 0",
+                "20 sessions, 23 values", "ended 40 sessions", "3 keys of the backup",
+                "in database 0",
             ] {
                 #expect(some.contains(part), "\(some)")
             }

@@ -56,7 +56,7 @@ extension Reactor {
         }
         status.sessionKeys = group.replica.machine.keyspace.sessionKeys.keyCount
         status.marks = group.replica.machine.keyspace.sessionKeys.markCount
-        status.sessions = gauges.sessions + status.sessionKeys
+        status.sessions = group.replica.inspect { $0.machine.sessionCount }
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.memoryParts = group.replica.machine.memoryParts
         status.trimmedCount = group.replica.trimmedCount

@@ -43,9 +43,9 @@ package struct BackupCheck: Sendable {
                     try backup.snapshots.sections(of: GroupID(UInt16(number))) { _ in }
                     continue
                 }
-                let gauges = try backup.stateMachine(of: number).gauges
-                sessions += gauges.sessions
-                values += gauges.values
+                let machine = try backup.stateMachine(of: number)
+                sessions += machine.sessionCount
+                values += machine.gauges.values
             }
         } catch {
             throw BackupInput.failure(error, in: input.name)
