@@ -1,4 +1,4 @@
-"""Logs users in and out with redis-py through Sentinel. It never records a write that was not acknowledged."""
+"""Logs users in and out with redis-py, through Sentinel or the proxy. It never records a write that was not acknowledged."""
 import random
 import threading
 import time
@@ -6,7 +6,7 @@ from typing import Any
 
 import redis  # type: ignore[import]
 from common import START_SECONDS, Unfit  # type: ignore[import]
-from stores import SENTINEL_PORT
+from stores import PROXY_PORT, SENTINEL_PORT
 
 TIMEOUT_SECONDS, RETRY_SECONDS = 0.5, 0.05
 # Shorter than the socket's timeout, so that the reply arrives.
@@ -16,13 +16,16 @@ PACE_SECONDS = 0.05
 # For each worker; enough for 100 seconds.
 OLD_SESSIONS = 1000
 VALUE = "x" * 256
+# Django's name for a session, up to the id.
+PREFIX = ":1:django.contrib.sessions.cache"
 
 
 class Worker:
     def __init__(self, number: int, hosts: list[str], is_waiting: bool) -> None:
+        """`hosts` are those of the Sentinels; without any, it uses the proxy."""
         self.turn, self.hosts, self.is_waiting = number, hosts, is_waiting
         # Logouts end sessions from before the fault: otherwise a lost login would hide its lost logout.
-        self.old = [f"sess:{number}:{index}" for index in range(OLD_SESSIONS)]
+        self.old = [f"{PREFIX}{number}{index:031}" for index in range(OLD_SESSIONS)]
         self.logins: list[str] = []
         self.logouts: list[str] = []
         self.seconds: list[float] = []
@@ -32,6 +35,9 @@ class Worker:
 
     def connect(self) -> None:
         """Asks another Sentinel first each time, because one that is cut off may still name the old master."""
+        if not self.hosts:
+            self.client = redis.Redis(port=PROXY_PORT, socket_timeout=START_SECONDS)
+            return
         self.turn = (self.turn + 1) % len(self.hosts)
         addresses = [(host, SENTINEL_PORT) for host in self.hosts[self.turn:] + self.hosts[:self.turn]]
         sentinel = redis.Sentinel(addresses, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
@@ -58,7 +64,7 @@ class Worker:
 
     def work(self, stop: threading.Event) -> None:
         for old in self.old:
-            for command, acknowledged in (("SET", f"{old}:new", VALUE, "EX", "3600"), self.logins), (("DEL", old), self.logouts):
+            for command, acknowledged in (("SET", f"{old}new", VALUE, "EX", "3600"), self.logins), (("DEL", old), self.logouts):
                 if stop.wait(random.uniform(0, 2 * PACE_SECONDS)):
                     return
                 began = time.monotonic()

@@ -17,7 +17,7 @@ HERE = Path(__file__).parent
 STORES = {"redis": "Redis", "redis-wait": "Redis with `WAIT`", "holdfast": "Holdfast"}
 FAULTS = {"kill": "master killed", "freeze": "master frozen", "partition": "partition", "power": "power cut"}
 SICKNESSES = {"disk": "slow disk", "stutter": "stuttering master", "loss": "packet loss"}
-SAVES = {"no_rule": "late save", "rule": "late save, Holdfast with a rule", "xx": "late save by `SET XX`"}
+SAVES = {"django": "late save", "other": "late save of an unrecognized key", "xx": "late save by `SET XX`"}
 Run = dict[str, Any]
 
 

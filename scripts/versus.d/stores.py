@@ -7,10 +7,11 @@ from typing import Any
 
 from cluster import Cluster, settings  # type: ignore[import]
 from common import STANDALONE_PORT, run  # type: ignore[import]
+from harness import is_listening
 from node import Node  # type: ignore[import]
 from resp import Connection, fields
 
-SENTINEL_PORT = 7501
+SENTINEL_PORT, PROXY_PORT = 7501, 6379
 # As in cluster-configs/three-node.yaml, but without TLS, like Redis.
 HOLDFAST = "groups: 12\ndatabase-0: together\nreactors: 1\n"
 # A lag of 1 is the strictest: 0 turns the check off. By default a full sync would wait five seconds.
@@ -78,11 +79,15 @@ class Store(Cluster):
 
 
 class Holdfast(Store):
+    """The application uses the proxy. The Sentinel ports only tell the trial which node to strike."""
+
     def begin(self) -> None:
         self.config.write_text(self.config.read_text().replace("peer-port:", f"sentinel-port: {SENTINEL_PORT}, peer-port:"))
         run(self.programs / "holdfast", "keys", "new", self.folder / "keys")
         super().begin()
-        run(self.programs / "holdfast", "session-keys", "add", "sess:", "--config", self.config)
+        with open(self.folder / "proxy.log", "w") as log:
+            subprocess.Popen([self.programs / "holdfast", "proxy", "--config", self.config], stdout=log, stderr=log)
+        self.wait(lambda: is_listening(PROXY_PORT), "the proxy does not start")
 
     def start(self, node: Node) -> None:
         self.processes.start(node, **self.environment(node))

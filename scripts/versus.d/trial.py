@@ -1,6 +1,6 @@
 """trial.py STORE FAULT FOLDER: runs one fault on one new cluster, and prints its figures as JSON.
 
-Only main.py may start it, in namespaces of its own: it changes the network, and leaves the Sentinels to the kernel.
+Only main.py may start it, in namespaces of its own: it changes the network, and leaves Sentinels and proxy to the kernel.
 """
 import json
 import os
@@ -13,7 +13,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from application import Worker
+from application import PREFIX, Worker
 from common import START_SECONDS, Unfit, run  # type: ignore[import]
 from node import Node  # type: ignore[import]
 from processes import is_stopped  # type: ignore[import]
@@ -92,7 +92,8 @@ def inject(fault: str, store: Store, workers: list[Worker]) -> None:
 
 
 def measure(fault: str, store: Store, is_waiting: bool) -> dict[str, float]:
-    workers = [Worker(number, [node.host for node in store.nodes], is_waiting) for number in range(WORKERS)]
+    sentinels = [node.host for node in store.nodes] if isinstance(store, Redis) else []
+    workers = [Worker(number, sentinels, is_waiting) for number in range(WORKERS)]
     stop = threading.Event()
     with ThreadPoolExecutor(WORKERS) as pool:
         jobs = [pool.submit(worker.work, stop) for worker in workers]
@@ -109,9 +110,9 @@ def measure(fault: str, store: Store, is_waiting: bool) -> dict[str, float]:
     first = workers[0]
     first.connect()
     if fault == "late":
-        ways = {"rule": ["sess:late"], "no_rule": ["other:late"], "xx": ["other:xx", "XX"]}
+        ways = {"django": [f"{PREFIX}late"], "other": ["other:late"], "xx": ["other:xx", "XX"]}
         return {"saves": LATE_SAVES} | {
-            way: sum(first.save_late(f"{prefix}:{index}", *flags) for index in range(LATE_SAVES))
+            way: sum(first.save_late(f"{prefix}{index:028}", *flags) for index in range(LATE_SAVES))
             for way, (prefix, *flags) in ways.items()
         }
     logins = [key for worker in workers for key in worker.logins]
