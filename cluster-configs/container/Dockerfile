@@ -1,6 +1,6 @@
 # The image of a node and of the operator's tool. After scripts/package:
 #
-#     docker build -f cluster-configs/container/Dockerfile -t holdfast:0.5.0 dist
+#     docker build -f cluster-configs/container/Dockerfile -t holdfast:0.6.0 dist
 
 ARG BASE=debian:12-slim
 FROM $BASE

@@ -2,7 +2,7 @@
 name: holdfast
 
 x-container: &container
-  image: holdfast:0.5.0
+  image: holdfast:0.6.0
   user: "10001:10001"
   read_only: true
   cap_drop: [ALL]

@@ -18,7 +18,7 @@ spec:
       initContainers:
         - name: proxy
           restartPolicy: Always
-          image: holdfast:0.5.0
+          image: holdfast:0.6.0
           # If the application also keeps a cache or jobs in Redis, add: --others, "redis://redis:6379"
           command: [holdfast, proxy, --node, "holdfast.holdfast.svc:7101", --ca, /etc/holdfast/ca.pem, --http, "127.0.0.1:9379"]
           # The proxy listens only on loopback, which the kubelet's own probes do not reach.
@@ -43,7 +43,7 @@ spec:
       containers:
         - name: web
           # Your application takes the place of these two lines.
-          image: holdfast:0.5.0
+          image: holdfast:0.6.0
           command: [timeout, 365d, sleep, infinity]
           env:
             - name: REDIS_PASSWORD

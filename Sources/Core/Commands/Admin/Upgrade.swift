@@ -12,14 +12,14 @@ extension CommandTable {
     static let upgrade: [CommandRow] = [
         .init(
             "HOLDFAST UPGRADE subcommand [argument...]",
-            "Reports and raises the cluster level.",
+            "Reports and raises the cluster's format.",
             .admin,
             .cluster,
             .report
         ),
         .init(
             "HOLDFAST UPGRADE STATUS",
-            "Returns the levels of this node's groups, and the highest that it supports.",
+            "Returns the formats of this node's groups, and the highest that it supports.",
             .monitor,
             .cluster,
             .report,
@@ -27,7 +27,7 @@ extension CommandTable {
         ),
         .init(
             "HOLDFAST UPGRADE HOLD",
-            "Keeps the level from rising by itself, until FINALIZE.",
+            "Keeps the format from rising by itself, until FINALIZE.",
             .admin,
             .cluster,
             .report,
@@ -35,7 +35,7 @@ extension CommandTable {
         ),
         .init(
             "HOLDFAST UPGRADE FINALIZE [LEVEL level] [SLOT slot]",
-            "Raises the level of all groups, by default to the latest.",
+            "Raises the format of all groups, by default to the latest.",
             .admin,
             .cluster,
             .report,

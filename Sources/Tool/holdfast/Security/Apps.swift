@@ -111,10 +111,7 @@ struct AppsEmpty: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "empty",
         abstract: "Ends all sessions of an application, and deletes all its keys.",
-        discussion: """
-            Disable its users first, or they go on storing data. Take a backup afterwards: a list \
-            of logouts may not keep up.
-            """
+        discussion: "Disable its users first, or they go on storing data."
     )
 
     /// A session that is rotated can escape one pass.

@@ -26,7 +26,7 @@ struct AuditFollow: AsyncParsableCommand {
         abstract: "Records the events of sessions and of the cluster until it is stopped.",
         discussion: """
             Records each login, renewal and end of a session; each change of users, policies, \
-            members, keys and the cluster level; and refused attempts, counted by minute and \
+            members, keys and the format; and refused attempts, counted by minute and \
             address.
 
             FILE gets one JSON object per line. After a restart the command continues where it \
