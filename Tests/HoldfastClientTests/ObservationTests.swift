@@ -14,7 +14,7 @@ struct ObservationTests {
     func calls() async throws {
         let metrics = TestMetrics()
         let tracer = InMemoryTracer()
-        let observer = CallObserver(metrics: metrics, tracer: tracer)
+        let observer = CallObserver(factory: metrics, tracer: tracer)
         let words = ["SESSION", "VALIDATE", "a secret"].map { Array($0.utf8) }
         let failure = HoldfastError(.deadlineExceeded, outcome: .notDone, message: "late")
         for error in [nil, nil, failure] {

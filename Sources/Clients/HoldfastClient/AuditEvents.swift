@@ -39,9 +39,8 @@ extension Sessions {
         after cursor: EventCursor,
         limit: Int
     ) async throws(HoldfastError) -> AuditPage {
-        let words = ["HOLDFAST", "EVENTS", "AFTER", cursor.rawValue, "COUNT", "\(limit)"]
-        let reply = try await client.command(words.map { Array($0.utf8) }, slot: nil, effect: .read)
-        let map = try ReplyMap(reply, "EVENTS")
+        let words = Arguments("HOLDFAST", "EVENTS", "AFTER", cursor.rawValue, "COUNT", "\(limit)")
+        let map = try ReplyMap(await send(words, nil, .read, nil), "EVENTS")
         return AuditPage(
             events: try map.items("events").map(AuditEvent.init),
             cursor: EventCursor(rawValue: try map.text("cursor")),

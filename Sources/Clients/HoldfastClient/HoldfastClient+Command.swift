@@ -52,22 +52,19 @@ extension HoldfastClient {
         while true {
             let candidate = router.node(for: slot, target: target, avoided: avoided, now: .now())
             guard let node = candidate else { throw progress.shutDown() }
+            let result = await sendToNode(node, bytes, deadline)
+            let jitter = Int.random(in: 0..<1_024)
             let action: CallProgress.Action
-            switch await sendToNode(node, bytes, deadline) {
+            switch result {
             case .success(let reply):
                 recordRedirection(from: reply, by: node.address)
-                action = progress.handleReply(
-                    reply,
-                    by: node.address,
-                    now: .now(),
-                    jitter: .random(in: 0..<1_024)
-                )
+                action = progress.handleReply(reply, by: node.address, now: .now(), jitter: jitter)
             case .failure(let failure):
                 action = progress.handleFailure(
                     failure,
                     at: node.address,
                     now: .now(),
-                    jitter: .random(in: 0..<1_024),
+                    jitter: jitter,
                     isUnresolved: AddressBook.shared.isUnresolved(node.address.host)
                 )
             }
@@ -97,13 +94,8 @@ extension HoldfastClient {
         var progress = initialProgress
         guard !Task.isCancelled else { throw progress.cancelled() }
         while true {
-            let address = configuration.seeds[0]
-            switch progress.handleReply(
-                inMemoryHandler(arguments),
-                by: address,
-                now: .now(),
-                jitter: 0
-            ) {
+            let reply = inMemoryHandler(arguments)
+            switch progress.handleReply(reply, by: configuration.seeds[0], now: .now(), jitter: 0) {
             case .finish(let reply): return reply
             case .fail(let error): throw error
             case .retry(let retry):
@@ -125,10 +117,9 @@ extension HoldfastClient {
 
     /// Updates the slot map if the reply is a MOVED error.
     private func recordRedirection(from reply: RESPValue, by address: NodeAddress) {
-        guard case .error(let text) = reply else { return }
-        guard case .moved(let slot, let leader) = ServerError(text, answeredBy: address) else {
-            return
-        }
+        guard case .error(let text) = reply,
+            case .moved(let slot, let leader) = ServerError(text, answeredBy: address)
+        else { return }
         router.learn(leader: leader, of: slot)
     }
 

@@ -47,12 +47,10 @@ public import ServiceLifecycle
 public final class HoldfastClient: Service, Sendable {
     package let configuration: Configuration
     let router: Router
-    private let lifecycle: NIOLockedValueBox<Lifecycle>
+    private let lifecycle = NIOLockedValueBox(Lifecycle())
 
     private struct Lifecycle {
-        enum Phase { case open, draining, closed }
-
-        var phase = Phase.open
+        var acceptsCalls = true
         var wasRunCalled = false
         /// Calls in progress.
         var calls = 0
@@ -103,7 +101,6 @@ public final class HoldfastClient: Service, Sendable {
         let group = eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton
         loop = group.next()
         router = Router(configuration: configuration, group: group, logger: logger)
-        lifecycle = NIOLockedValueBox(Lifecycle())
     }
 
     /// The session operations.
@@ -123,17 +120,13 @@ public final class HoldfastClient: Service, Sendable {
     ///
     /// - Throws: ``HoldfastError`` with code `invalidArgument` if `run` was called before.
     public func run() async throws {
-        let isFirst = lifecycle.withLockedValue { lifecycle in
-            defer { lifecycle.wasRunCalled = true }
-            return !lifecycle.wasRunCalled
-        }
-        guard isFirst else { throw HoldfastError.invalid("a client can be run only once") }
+        let wasRun = lifecycle.withLockedValue { exchange(&$0.wasRunCalled, with: true) }
+        guard !wasRun else { throw HoldfastError.invalid("a client can be run only once") }
         await cancelWhenGracefulShutdown {
             guard self.inMemoryHandler == nil else { return await Self.waitForCancellation() }
             await self.router.keepMapFresh()
         }
         await drain()
-        lifecycle.withLockedValue { $0.phase = .closed }
         await router.shutDown()
     }
 
@@ -176,7 +169,7 @@ public final class HoldfastClient: Service, Sendable {
     private func drain() async {
         let promise = loop.makePromise(of: Void.self)
         let isEmpty = lifecycle.withLockedValue { lifecycle in
-            lifecycle.phase = .draining
+            lifecycle.acceptsCalls = false
             lifecycle.drained = promise
             return lifecycle.calls == 0
         }
@@ -193,7 +186,7 @@ public final class HoldfastClient: Service, Sendable {
     /// Registers a call, so that `drain` waits for it.
     func beginCall() throws(HoldfastError) {
         let isOpen = lifecycle.withLockedValue { lifecycle in
-            guard lifecycle.phase == .open else { return false }
+            guard lifecycle.acceptsCalls else { return false }
             lifecycle.calls += 1
             return true
         }

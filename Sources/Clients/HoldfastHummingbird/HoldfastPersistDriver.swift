@@ -45,14 +45,9 @@ public final class HoldfastPersistDriver: PersistDriver {
         value: some Codable & Sendable,
         expires: Duration?
     ) async throws {
-        let bytes = try Self.encoded(value)
+        let bytes = Array(try JSONEncoder().encode(value))
         let isNew = try await store.perform {
-            try await client.setIfAbsent(
-                prefixedKey(key),
-                bytes,
-                expiresAfter: expires,
-                deadline: $0
-            )
+            try await client.setIfAbsent(prefix + key, bytes, expiresAfter: expires, deadline: $0)
         }
         guard isNew else { throw PersistError.duplicate }
     }
@@ -60,11 +55,11 @@ public final class HoldfastPersistDriver: PersistDriver {
     /// Stores a value, replacing an existing one. If `expires` is `nil`, an existing expiry is
     /// kept.
     public func set(key: String, value: some Codable & Sendable, expires: Duration?) async throws {
-        let bytes = try Self.encoded(value)
+        let bytes = Array(try JSONEncoder().encode(value))
         if let expires {
             try await store.perform {
                 try await client.set(
-                    prefixedKey(key),
+                    prefix + key,
                     bytes,
                     expiresAfter: expires,
                     repetition: .always,
@@ -82,7 +77,7 @@ public final class HoldfastPersistDriver: PersistDriver {
         key: String,
         as type: Object.Type
     ) async throws -> Object? {
-        let bytes = try await store.perform { try await client.get(prefixedKey(key), deadline: $0) }
+        let bytes = try await store.perform { try await client.get(prefix + key, deadline: $0) }
         guard let bytes else { return nil }
         do {
             return try JSONDecoder().decode(type, from: Data(bytes))
@@ -106,17 +101,11 @@ public final class HoldfastPersistDriver: PersistDriver {
     /// Removes a value.
     public func remove(key: String) async throws {
         _ = try await store.perform {
-            try await client.delete(prefixedKey(key), repetition: .always, deadline: $0)
+            try await client.delete(prefix + key, repetition: .always, deadline: $0)
         }
     }
 
     // MARK: Helpers
-
-    private func prefixedKey(_ key: String) -> String { prefix + key }
-
-    private static func encoded(_ value: some Encodable) throws -> [UInt8] {
-        Array(try JSONEncoder().encode(value))
-    }
 
     /// Sends a command for one key, and retries even if the outcome of an attempt is unknown.
     private func command(
@@ -124,7 +113,7 @@ public final class HoldfastPersistDriver: PersistDriver {
         _ key: String,
         _ arguments: [[UInt8]] = []
     ) async throws -> RESPValue {
-        let keyBytes = Array(prefixedKey(key).utf8)
+        let keyBytes = Array((prefix + key).utf8)
         return try await store.perform {
             try await client.command(
                 [Array(command.utf8), keyBytes] + arguments,

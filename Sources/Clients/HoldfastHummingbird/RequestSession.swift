@@ -41,19 +41,11 @@ public final class RequestSession: Sendable {
     private let state = NIOLockedValueBox(State())
 
     /// Creates a placeholder, which the middleware replaces.
-    public init() {
-        store = nil
-        origin = Origin()
-        challenges = false
-        deviceCookie = nil
+    public convenience init() {
+        self.init(nil, from: Origin(), challenges: false, deviceCookie: nil)
     }
 
-    init(
-        _ store: StoreAccess,
-        from origin: Origin,
-        challenges: Bool = false,
-        deviceCookie: String? = nil
-    ) {
+    init(_ store: StoreAccess?, from origin: Origin, challenges: Bool, deviceCookie: String?) {
         self.store = store
         self.challenges = challenges
         self.origin = origin
@@ -73,14 +65,15 @@ public final class RequestSession: Sendable {
     public var token: SessionToken? { state.withLockedValue { $0.token } }
 
     /// The mismatch, if the token is valid but came from an origin that does not match. If its
-    /// `stepUp` is set, the holder can continue after another login; see ``stepUp(to:)``.
+    /// `stepUp` is set, the holder can continue after another login; see
+    /// ``stepUp(to:methods:)``.
     public var mismatch: Mismatch? { state.withLockedValue { $0.mismatch } }
 
     /// Whether the token has expired while its session lives, so that its holder should refresh it.
     public var canRefresh: Bool { state.withLockedValue { $0.canRefresh } }
 
     /// The session's change of place since its latest login, if its policy tracks places. The
-    /// session stays valid; ``stepUp(to:)`` clears the alert.
+    /// session stays valid; ``stepUp(to:methods:)`` clears the alert.
     public var placeAlert: ValidSession.PlaceAlert? { current?.placeAlert }
 
     /// Whether the device is known, if this request has logged in with a device id: from the
@@ -223,23 +216,15 @@ public final class RequestSession: Sendable {
 
     /// Records that the holder authenticated again, with another factor or from a new origin.
     /// The session keeps its fields and gets a new token. The old token ends at once, so requests
-    /// in progress with it fail with 401.
-    ///
-    /// - Parameter assurance: The new assurance level, 1 to 3.
-    /// - Throws: 401 if the session has ended, 503 if the store cannot be reached; `HoldfastError`
-    ///   if the policy does not let the session continue.
-    public func stepUp(to assurance: Int) async throws {
-        try await stepUp(to: assurance, methods: nil)
-    }
-
-    /// Like ``stepUp(to:)``, and also records the methods of the login. A session with a refresh
-    /// token steps up with ``refresh(_:assurance:methods:proof:)`` instead.
+    /// in progress with it fail with 401. A session with a refresh token steps up with
+    /// ``refresh(_:assurance:methods:proof:)`` instead.
     ///
     /// - Parameters:
     ///   - assurance: The new assurance level, 1 to 3.
-    ///   - methods: The methods, such as `pwd otp`; `nil` to keep them.
-    /// - Throws: As ``stepUp(to:)``.
-    public func stepUp(to assurance: Int, methods: String?) async throws {
+    ///   - methods: The methods of the login, such as `pwd otp`; `nil` to keep them.
+    /// - Throws: 401 if the session has ended, 503 if the store cannot be reached; `HoldfastError`
+    ///   if the policy does not let the session continue.
+    public func stepUp(to assurance: Int, methods: String? = nil) async throws {
         let store = try requireStore()
         guard let token else { throw refusal }
         let newOrigin = mismatch == nil ? nil : origin
@@ -393,12 +378,7 @@ public final class RequestSession: Sendable {
     // MARK: Helpers
 
     /// Returns and clears the pending cookie change; `nil` if there is none.
-    func takeCookie() -> CookieChange? {
-        state.withLockedValue { state in
-            defer { state.cookie = nil }
-            return state.cookie
-        }
-    }
+    func takeCookie() -> CookieChange? { state.withLockedValue { $0.cookie.take() } }
 
     func requireStore() throws -> StoreAccess {
         guard let store else {

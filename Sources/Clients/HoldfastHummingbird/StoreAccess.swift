@@ -94,9 +94,7 @@ final class StoreAccess: Sendable {
     func logFailure(_ error: HoldfastError, at now: ContinuousClock.Instant) {
         guard error.code != .cancelled else { return }
         let isDue: Bool = warnedAt.withLockedValue { last in
-            if let previous = last, previous.duration(to: now) < Self.warningInterval {
-                return false
-            }
+            if let last, last.duration(to: now) < Self.warningInterval { return false }
             last = now
             return true
         }

@@ -20,22 +20,12 @@ struct CallObserver: Sendable {
 
     /// Cached, because a metrics factory takes a lock to look up a timer.
     private let timers = NIOLockedValueBox<[TimerKey: Metrics.Timer]>([:])
-    private let factory: (any MetricsFactory)?
+    /// `nil` for the process's metrics.
+    var factory: (any MetricsFactory)?
     #endif
     #if Tracing
-    private let tracer: (any Tracer)?
-    #endif
-
-    #if Metrics && Tracing
-    /// Creates an observer; `nil` means the metrics or tracer that the process has installed.
-    init(metrics: (any MetricsFactory)? = nil, tracer: (any Tracer)? = nil) {
-        factory = metrics
-        self.tracer = tracer
-    }
-    #elseif Metrics
-    init() { factory = nil }
-    #elseif Tracing
-    init() { tracer = nil }
+    /// `nil` for the process's tracer.
+    var tracer: (any Tracer)?
     #endif
 
     /// Runs `call`, which sends `arguments`, and records it.

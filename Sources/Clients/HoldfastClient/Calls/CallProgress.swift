@@ -90,12 +90,8 @@ struct CallProgress {
         case .notSent(let reason):
             return retry(avoiding: address, "\(address): \(reason)", now: now, jitter: jitter)
         case .lost(let reason):
-            return handleUnknownOutcome(
-                avoiding: address,
-                "\(address): \(reason)",
-                now: now,
-                jitter: jitter
-            )
+            let text = "\(address): \(reason)"
+            return handleUnknownOutcome(avoiding: address, text, now: now, jitter: jitter)
         case .expired(let sent):
             if sent { mayHaveTakenEffect = true }
             let cause = isUnresolved ? ": the lookup of its name has not succeeded" : ""

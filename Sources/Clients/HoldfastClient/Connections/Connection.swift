@@ -140,8 +140,6 @@ final class Connection: Sendable {
         deadline: NIODeadline
     ) async -> Result<RESPValue, AttemptFailure> {
         let cancellation = CancellationToken()
-        let core = core
-        let loop = loop
         return await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 submit(bytes, deadline: deadline, cancellation: cancellation) {
@@ -150,7 +148,7 @@ final class Connection: Sendable {
             }
         } onCancel: {
             cancellation.cancel()
-            loop.execute { core.value.abandon(cancellation) }
+            loop.execute { [core] in core.value.abandon(cancellation) }
         }
     }
 
@@ -161,32 +159,19 @@ final class Connection: Sendable {
         cancellation: CancellationToken = CancellationToken(),
         complete: @escaping @Sendable (Result<RESPValue, AttemptFailure>) -> Void
     ) {
-        let core = core
-        loop.execute {
-            core.value.submit(
-                bytes,
-                deadline: deadline,
-                RequestCompletion(cancellation: cancellation, complete: complete)
-            )
-        }
+        let completion = RequestCompletion(cancellation: cancellation, complete: complete)
+        loop.execute { [core] in core.value.submit(bytes, deadline: deadline, completion) }
     }
 
     /// Closes the connection. Pending requests fail as lost or as not sent.
-    func close(_ reason: String) {
-        let core = core
-        loop.execute { core.value.close(reason) }
-    }
+    func close(_ reason: String) { loop.execute { [core] in core.value.close(reason) } }
 
     /// Closes the connection once no request is pending.
-    func retire() {
-        let core = core
-        loop.execute { core.value.retire() }
-    }
+    func retire() { loop.execute { [core] in core.value.retire() } }
 
     /// Closes the connection, and returns when its sockets are closed.
     func closeAndWait(_ reason: String) async {
-        let core = core
-        let closed = loop.flatSubmit { core.value.closeAndWait(reason) }
+        let closed = loop.flatSubmit { [core] in core.value.closeAndWait(reason) }
         // This fails only if the loop has shut down, which closes its sockets.
         try? await closed.get()
     }

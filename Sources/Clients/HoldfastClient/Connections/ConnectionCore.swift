@@ -78,10 +78,7 @@ final class ConnectionCore: ChannelInboundHandler {
         if let refusedCaller {
             return refusedCaller.complete(.failure(.notSent(closeReason ?? "the queue is full")))
         }
-        if let context, machine.restartHandshakeIfIdle(now: .now()) {
-            write(helloCommand, context)
-            context.flush()
-        }
+        if context != nil, machine.restartHandshakeIfIdle(now: .now()) { send(helloCommand) }
         writeQueuedRequests()
         armTimer()
     }
@@ -132,8 +129,7 @@ final class ConnectionCore: ChannelInboundHandler {
         guard machine.phase == .connecting else { return context.close(promise: nil) }
         self.context = context
         machine.connected()
-        write(proveKeys == nil ? helloCommand : ["HOLDFAST", "NONCE"], context)
-        context.flush()
+        send(proveKeys == nil ? helloCommand : ["HOLDFAST", "NONCE"])
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -191,10 +187,9 @@ final class ConnectionCore: ChannelInboundHandler {
     /// Returns whether requests may follow. Otherwise closes the connection, or sends the
     /// handshake's next request.
     private func completesHandshake(_ reply: RESPValue) -> Bool {
-        if exchange(&isProofPending, with: false), case .error = reply, let context {
+        if exchange(&isProofPending, with: false), case .error = reply {
             // Without the keys, the next replies name the cause: another cluster, or no login.
-            write(helloCommand, context)
-            context.flush()
+            send(helloCommand)
             return false
         }
         if case .error(let text) = reply {
@@ -202,21 +197,16 @@ final class ConnectionCore: ChannelInboundHandler {
             close(refusal?.message ?? "the server refused HELLO: \(text)", refusal: refusal)
             return false
         }
-        if let prove = proveKeys.take(), let context {
+        if let prove = proveKeys.take() {
             isProofPending = true
             // A proof is valid once, and a later HELLO keeps the login.
-            write(
-                helloCommand.prefix(2) + (prove(reply) ?? []) + helloCommand.dropFirst(2),
-                context
-            )
-            context.flush()
+            send(helloCommand.prefix(2) + (prove(reply) ?? []) + helloCommand.dropFirst(2))
             return false
         }
-        guard let expected = uncheckedClusterID, let context else { return true }
+        guard let expected = uncheckedClusterID else { return true }
         guard isAwaitingInfo else {
             isAwaitingInfo = true
-            write(Handshake.infoCommand, context)
-            context.flush()
+            send(Handshake.infoCommand)
             return false
         }
         if case .bulk(let info) = reply,
@@ -231,10 +221,9 @@ final class ConnectionCore: ChannelInboundHandler {
 
     // MARK: To the socket
 
-    private func write(_ command: [String], _ context: ChannelHandlerContext) {
-        var bytes = ByteBuffer()
-        RequestEncoder.encode(command.map { Array($0.utf8) }, into: &bytes)
-        context.write(wrapOutboundOut(bytes), promise: nil)
+    /// Sends a request of the handshake.
+    private func send(_ command: [String]) {
+        context?.writeAndFlush(wrapOutboundOut(ByteBuffer(request: command)), promise: nil)
     }
 
     private func writeQueuedRequests() {
@@ -279,5 +268,12 @@ final class ConnectionCore: ChannelInboundHandler {
             close(isLookingUp ? "the lookup of its name failed: no answer in time" : reason)
         }
         armTimer()
+    }
+}
+
+extension ByteBuffer {
+    init(request arguments: [String]) {
+        self.init()
+        RequestEncoder.encode(arguments, into: &self)
     }
 }

@@ -178,15 +178,9 @@ struct ConnectionMachine<Caller> {
 
     /// Closes the connection and returns the callers that are still waiting, in request order.
     mutating func close() -> [Unanswered] {
-        var unanswered: [Unanswered] = []
-        for sent in inFlight {
-            if let caller = sent.caller {
-                unanswered.append(Unanswered(caller: caller, sent: true))
-            }
-        }
-        for request in waiting {
-            unanswered.append(Unanswered(caller: request.caller, sent: false))
-        }
+        let unanswered =
+            inFlight.compactMap(\.caller).map { Unanswered(caller: $0, sent: true) }
+            + waiting.map { Unanswered(caller: $0.caller, sent: false) }
         inFlight.removeAll()
         waiting.removeAll()
         earliestDeadline = nil

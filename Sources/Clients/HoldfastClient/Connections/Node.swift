@@ -84,22 +84,21 @@ final class Node: Sendable {
     /// Returns the next connection in round-robin order. It may still be connecting. Fails during
     /// the backoff after a connection has ended, and after shutdown.
     func connection(now: NIODeadline) -> Result<Connection, AttemptFailure> {
-        let (connection, isNew, reason): (Connection?, Bool, String) = state.withLockedValue {
-            state in
-            guard !state.isClosed else { return (nil, false, "the node is no longer in use") }
-            if let backOffEnd = state.backOffEnd, now < backOffEnd {
-                return (nil, false, state.closeReason)
+        var new: Connection?
+        let result: Result<Connection, AttemptFailure> = state.withLockedValue { state in
+            if state.isClosed { return .failure(.notSent("the node is no longer in use")) }
+            if let end = state.backOffEnd, now < end {
+                return .failure(.notSent(state.closeReason))
             }
             let index = state.nextIndex
             state.nextIndex = (index + 1) % state.connections.count
-            if let connection = state.connections[index] { return (connection, false, "") }
+            if let connection = state.connections[index] { return .success(connection) }
             let connection = makeConnection(index)
-            state.connections[index] = connection
-            return (connection, true, "")
+            (state.connections[index], new) = (connection, connection)
+            return .success(connection)
         }
-        guard let connection else { return .failure(.notSent(reason)) }
-        if isNew { open(connection, TimeAmount(configuration.connectTimeout)) }
-        return .success(connection)
+        if let new { open(new, TimeAmount(configuration.connectTimeout)) }
+        return result
     }
 
     /// Sends a command on a connection of its own, so that no other request can delay it. Ignores
@@ -111,7 +110,7 @@ final class Node: Sendable {
         let connection = makeSeparateConnection(timeout: timeout)
         open(connection, TimeAmount(timeout))
         let reply = await connection.request(
-            Self.encode(arguments),
+            ByteBuffer(request: arguments),
             deadline: .now() + TimeAmount(timeout)
         )
         connection.close("done")
@@ -184,7 +183,7 @@ final class Node: Sendable {
         guard isFirst else { return }
         let connection = makeSeparateConnection(timeout: configuration.probeTimeout)
         let deadline = NIODeadline.now() + TimeAmount(configuration.probeTimeout)
-        connection.submit(Self.encode(["PING"]), deadline: deadline) { [weak self] reply in
+        connection.submit(ByteBuffer(request: ["PING"]), deadline: deadline) { [weak self] reply in
             connection.close("done")
             self?.handleProbeResult(index, reply)
         }
@@ -194,18 +193,18 @@ final class Node: Sendable {
 
     /// Closes all connections to the node if the PING got no reply.
     private func handleProbeResult(_ index: Int, _ reply: Result<RESPValue, AttemptFailure>) {
-        let unresponsive: [Connection] = state.withLockedValue { state in
+        let pool = state.withLockedValue { state in
             state.activeProbes.remove(index)
-            guard case .failure = reply else { return [] }
-            return state.connections.compactMap { $0 }
+            return state.connections
         }
         let reason: String
         switch reply {
+        case .success: return
         case .failure(.notSent(let cause)), .failure(.lost(let cause)):
             reason = "a reply is overdue, and a PING on a new connection failed: \(cause)"
-        default: reason = "the node does not answer a PING"
+        case .failure: reason = "the node does not answer a PING"
         }
-        for connection in unresponsive { connection.close(reason) }
+        for connection in pool { connection?.close(reason) }
     }
 
     private func open(_ connection: Connection, _ timeout: TimeAmount) {
@@ -224,12 +223,6 @@ final class Node: Sendable {
             case .failed, .suspect, .closed: break
             }
         }
-    }
-
-    private static func encode(_ arguments: [String]) -> ByteBuffer {
-        var bytes = ByteBuffer()
-        RequestEncoder.encode(arguments.map { Array($0.utf8) }, into: &bytes)
-        return bytes
     }
 
     // MARK: Shutdown

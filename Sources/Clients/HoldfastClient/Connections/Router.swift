@@ -14,7 +14,7 @@ final class Router: Sendable {
     private let tls: SharedTLS?
     private let group: any EventLoopGroup
     private let logger: Logger
-    private let state: NIOLockedValueBox<State>
+    private let state = NIOLockedValueBox(State())
 
     private struct State {
         var map = SlotMap()
@@ -36,7 +36,6 @@ final class Router: Sendable {
         tls = configuration.tls.map { SharedTLS($0) }
         self.group = group
         self.logger = logger
-        state = NIOLockedValueBox(State())
     }
 
     /// Closes the connections of a client that was never run.
@@ -71,7 +70,7 @@ final class Router: Sendable {
                 let node = node(at: preferred, &state)
                 if node.isReachable(now: now) { return node }
             }
-            let others = knownAddresses(state).filter { $0 != avoided }.map { node(at: $0, &state) }
+            let others = knownNodes(&state).filter { $0.address != avoided }
             let reachable = others.filter { $0.isReachable(now: now) }
             if let node = reachable.randomElement() ?? others.randomElement() { return node }
             return node(at: avoided ?? configuration.seeds[0], &state)
@@ -94,10 +93,7 @@ final class Router: Sendable {
         return error
     }
 
-    private var admissions: [Node.Admission] {
-        state.withLockedValue { state in knownAddresses(state).map { node(at: $0, &state) } }
-            .map(\.admission)
-    }
+    private var admissions: [Node.Admission] { state.withLockedValue(knownNodes).map(\.admission) }
 
     /// Whether a node refuses this client. Each further attempt counts as a denial on that node.
     private var isRefused: Bool { admissions.contains { $0.refusal != nil } }
@@ -115,6 +111,10 @@ final class Router: Sendable {
         var known = state.map.nodes
         for seed in configuration.seeds where !known.contains(seed) { known.append(seed) }
         return known
+    }
+
+    private func knownNodes(_ state: inout State) -> [Node] {
+        knownAddresses(state).map { node(at: $0, &state) }
     }
 
     private func node(at address: NodeAddress, _ state: inout State) -> Node {
@@ -200,12 +200,9 @@ final class Router: Sendable {
 
     /// Asks the nodes in turn until one returns a map; if none does, the old map stays.
     private func fetchMap() async -> Bool {
-        let candidates = state.withLockedValue { state in
-            let now = NIODeadline.now()
-            let nodes = knownAddresses(state).shuffled().map { node(at: $0, &state) }
-            return nodes.filter { $0.isReachable(now: now) }
-                + nodes.filter { !$0.isReachable(now: now) }
-        }
+        let (nodes, now) = (state.withLockedValue(knownNodes).shuffled(), NIODeadline.now())
+        let candidates =
+            nodes.filter { $0.isReachable(now: now) } + nodes.filter { !$0.isReachable(now: now) }
         for node in candidates {
             guard !Task.isCancelled else { return false }
             let reply = await node.requestSeparately(

@@ -233,9 +233,7 @@ extension ListedPolicy {
         var policy = Policy(name: try map.text("name"))
         policy.idle = try map.optionalSeconds("idle")
         policy.lifetime = try map.optionalSeconds("ttl")
-        policy.cap = try map.optionalText("max").map { text throws(HoldfastError) in
-            try Self.cap(text)
-        }
+        policy.cap = try map.optionalText("max").map(Self.cap)
         policy.countsOwnSessions = map.has("count")
         policy.rotateAfter = try map.optionalSeconds("rotate")
         if map.has("refresh") { policy.tokenLifetime = try map.optionalSeconds("refresh") }

@@ -14,23 +14,9 @@ public struct Origin: Hashable, Sendable {
     public var place: String?
 
     /// Creates an origin; `nil` means unknown.
-    ///
-    /// - Parameters:
-    ///   - ip: An IPv4 or IPv6 address.
-    ///   - agent: The `User-Agent` of the request.
-    public init(ip: String? = nil, agent: String? = nil) {
+    public init(ip: String? = nil, agent: String? = nil, place: String? = nil) {
         self.ip = ip
         self.agent = agent
-    }
-
-    /// Creates an origin with a place; `nil` means unknown.
-    ///
-    /// - Parameters:
-    ///   - ip: An IPv4 or IPv6 address.
-    ///   - agent: The `User-Agent` of the request.
-    ///   - place: See ``place``.
-    public init(ip: String? = nil, agent: String? = nil, place: String?) {
-        self.init(ip: ip, agent: agent)
         self.place = place
     }
 }
@@ -61,8 +47,9 @@ public struct Mismatch: Hashable, Sendable {
     /// The parts that differ; at least one.
     public var parts: Set<Part>
     /// The session, if its holder may continue it after a new login; `nil` if the policy refuses
-    /// the token. After the login call ``Sessions/rotate(_:grace:assurance:boundTo:deadline:)``. If
-    /// only ``Part/key`` differs, call ``Sessions/challenge(for:deadline:)`` instead.
+    /// the token. After the login call
+    /// ``Sessions/rotate(_:grace:assurance:methods:boundTo:deadline:)``. If only ``Part/key``
+    /// differs, call ``Sessions/challenge(for:deadline:)`` instead.
     public var stepUp: StepUp?
 
     /// Creates a mismatch; useful in tests.

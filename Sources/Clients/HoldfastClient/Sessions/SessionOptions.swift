@@ -65,10 +65,7 @@ public struct SessionOptions: Sendable {
     /// same key, subject and options returns the same session.
     public var requestKey: String?
 
-    /// Creates options with the server's defaults.
-    public init() {}
-
-    /// Creates options with the session's timeouts.
+    /// Creates options; what is not given has the server's default.
     ///
     /// - Parameters:
     ///   - idle: See ``idle``.

@@ -83,8 +83,8 @@ public struct ValidSession: Hashable, Sendable {
     /// The requested fields that exist, by their exact names.
     public var exactFields: SessionFields
     /// Whether to give the holder a new token with
-    /// ``Sessions/rotate(_:grace:assurance:boundTo:deadline:)``: the token has reached the policy's
-    /// rotation age, or it was already rotated and its grace period will end soon.
+    /// ``Sessions/rotate(_:grace:assurance:methods:boundTo:deadline:)``: the token has reached the
+    /// policy's rotation age, or it was already rotated and its grace period will end soon.
     public var mustRotate: Bool
     /// The parts of the origin that do not match, if the policy's mismatch rule is `warn`.
     public var differences: Set<Mismatch.Part> = []

@@ -124,10 +124,5 @@ public struct SessionActivity: Sendable {
     public func touch() { isTouched.withLockedValue { $0 = true } }
 
     /// Returns whether there was a use since the last call.
-    func take() -> Bool {
-        isTouched.withLockedValue { isTouched in
-            defer { isTouched = false }
-            return isTouched
-        }
-    }
+    func take() -> Bool { isTouched.withLockedValue { exchange(&$0, with: false) } }
 }

@@ -205,9 +205,7 @@ extension EventPage {
         let map = try ReplyMap(reply, "SESSION EVENTS")
         cursor = EventCursor(rawValue: try map.text("cursor"))
         lostGroups = Int(clamping: try map.number("lost"))
-        events = try map.items("events").map { item throws(HoldfastError) in
-            try SessionEvent(item)
-        }
+        events = try map.items("events").map(SessionEvent.init)
     }
 }
 

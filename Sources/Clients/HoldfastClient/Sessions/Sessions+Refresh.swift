@@ -127,12 +127,6 @@ extension Sessions {
         by actor: String? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Bool {
-        try await revoke(
-            refreshToken.rawValue,
-            refreshToken.secret.handle.slot,
-            reason,
-            actor,
-            deadline
-        )
+        try await revoke(refreshToken.rawValue, refreshToken.handle, reason, actor, deadline)
     }
 }

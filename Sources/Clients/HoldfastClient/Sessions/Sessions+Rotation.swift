@@ -19,6 +19,8 @@ extension Sessions {
     ///   - grace: How long the old token remains valid, at most ten minutes, rounded up to seconds;
     ///     zero to end it at once, `nil` for the server's default.
     ///   - assurance: The new assurance level, 1 to 3; `nil` to keep it.
+    ///   - methods: The methods of the login, such as `pwd otp`; `nil` to keep them. The old token
+    ///     keeps its old methods.
     ///   - origin: The origin that the session is bound to from now on; `nil` to keep it. Set it
     ///     only if the holder has just authenticated: otherwise a thief could bind the session to
     ///     their own origin.
@@ -32,36 +34,7 @@ extension Sessions {
         _ token: SessionToken,
         grace: Duration? = nil,
         assurance: Int? = nil,
-        boundTo origin: Origin? = nil,
-        deadline: Duration? = nil
-    ) async throws(HoldfastError) -> Rotation {
-        try await rotate(
-            token,
-            grace: grace,
-            assurance: assurance,
-            methods: nil,
-            boundTo: origin,
-            deadline: deadline
-        )
-    }
-
-    /// Gives a session a new token after a login with these methods; see
-    /// ``rotate(_:grace:assurance:boundTo:deadline:)``.
-    ///
-    /// - Parameters:
-    ///   - token: The session's token.
-    ///   - grace: How long the old token remains valid, with its old methods.
-    ///   - assurance: The new assurance level, 1 to 3; `nil` to keep it.
-    ///   - methods: The methods of the login, such as `pwd otp`; `nil` to keep them.
-    ///   - origin: The origin that the session is bound to from now on; `nil` to keep it.
-    ///   - deadline: Time limit for the whole call.
-    /// - Returns: The session with its new token, or how the session ended.
-    /// - Throws: ``HoldfastError``.
-    public func rotate(
-        _ token: SessionToken,
-        grace: Duration? = nil,
-        assurance: Int? = nil,
-        methods: String?,
+        methods: String? = nil,
         boundTo origin: Origin? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Rotation {

@@ -57,14 +57,8 @@ extension Sessions {
         by actor: String? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Bool {
-        try await revoke(
-            handle.rawValue,
-            handle.wire.slot,
-            reason,
-            actor,
-            deadline,
-            of: try validatedSubject(subject)
-        )
+        let owner = try validatedSubject(subject)
+        return try await revoke(handle.rawValue, handle, reason, actor, deadline, of: owner)
     }
 
     /// Returns the events of a subject that the cluster still keeps.
@@ -135,12 +129,8 @@ extension Sessions {
     public func setAll(_ fields: SessionFields, of subject: String, deadline: Duration? = nil)
         async throws(HoldfastError) -> Int
     {
-        try await changeAll(
-            "SETALL",
-            subject,
-            fields.values.flatMap { [$0.key, $0.value] },
-            deadline
-        )
+        let pairs = fields.values.flatMap { [$0.key, $0.value] }
+        return try await changeAll("SETALL", subject, pairs, deadline)
     }
 
     /// Removes fields from all live sessions of a subject at once.

@@ -162,7 +162,7 @@ public struct Sessions: Sendable {
         by actor: String? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Bool {
-        try await revoke(token.rawValue, token.id.handle.slot, reason, actor, deadline)
+        try await revoke(token.rawValue, token.handle, reason, actor, deadline)
     }
 
     /// Permanently ends a session, by its handle. If that comes from a user, call
@@ -183,7 +183,7 @@ public struct Sessions: Sendable {
         by actor: String? = nil,
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> Bool {
-        try await revoke(handle.rawValue, handle.wire.slot, reason, actor, deadline)
+        try await revoke(handle.rawValue, handle, reason, actor, deadline)
     }
 
     /// Permanently ends all sessions of a subject, except `kept` if given.
@@ -253,31 +253,16 @@ public struct Sessions: Sendable {
         )
     }
 
-    /// Lists the live sessions of a subject.
-    ///
-    /// - Parameters:
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - deadline: Time limit for the whole call.
-    /// - Returns: The sessions, in the server's order.
-    /// - Throws: ``HoldfastError``.
-    public func sessions(
-        of subject: String,
-        deadline: Duration? = nil
-    ) async throws(HoldfastError) -> [SessionInfo] {
-        try await sessions(of: subject, fields: [], deadline: deadline)
-    }
-
-    /// Lists the live sessions of a subject with some of their fields, such as push tokens.
+    /// Lists the live sessions of a subject, in the server's order.
     ///
     /// - Parameters:
     ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
     ///   - fields: The names of at most 16 fields, for ``SessionInfo/fields``.
     ///   - deadline: Time limit for the whole call.
-    /// - Returns: The sessions, in the server's order.
     /// - Throws: ``HoldfastError``.
     public func sessions(
         of subject: String,
-        fields: [String],
+        fields: [String] = [],
         deadline: Duration? = nil
     ) async throws(HoldfastError) -> [SessionInfo] {
         var arguments = Arguments("SESSION", "LIST", subject)
@@ -292,7 +277,7 @@ public struct Sessions: Sendable {
 
     func revoke(
         _ tokenOrHandle: String,
-        _ slot: UInt16,
+        _ handle: SessionHandle,
         _ reason: String?,
         _ actor: String?,
         _ deadline: Duration?,
@@ -303,7 +288,8 @@ public struct Sessions: Sendable {
         if subject == nil, SessionHandle(rawValue: tokenOrHandle) != nil { arguments.add("HANDLE") }
         arguments.addOption("REASON", reason)
         arguments.addOption("BY", actor)
-        return try await send(arguments, slot, .idempotent, deadline).count("REVOKE") > 0
+        return try await send(arguments, handle.wire.slot, .idempotent, deadline).count("REVOKE")
+            > 0
     }
 
     func send(
