@@ -76,14 +76,10 @@ extension HoldfastClient {
         /// See `Limits.idleMax`. Only tests set it.
         var idleMax = Limits.idleMax
 
-        /// Creates a configuration with defaults.
-        ///
-        /// - Parameter seeds: The nodes to contact first, with their cluster ports. At least one.
+        /// Creates a configuration with defaults. See ``seeds``.
         public init(seeds: [NodeAddress]) { self.seeds = seeds }
 
-        /// Creates a configuration with defaults.
-        ///
-        /// - Parameter seeds: Host and cluster port of the nodes to contact first.
+        /// Creates a configuration with defaults. The seeds are hosts with their cluster ports.
         public init(seeds: [(host: String, port: Int)]) {
             self.init(seeds: seeds.map { NodeAddress(host: $0.host, port: $0.port) })
         }

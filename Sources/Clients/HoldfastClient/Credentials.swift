@@ -17,10 +17,6 @@ extension HoldfastClient {
         private let source: Source
 
         /// Creates credentials with a given password.
-        ///
-        /// - Parameters:
-        ///   - user: The user's name.
-        ///   - password: The user's password.
         public init(user: String, password: String) {
             self.user = user
             source = .text(password)
@@ -33,10 +29,6 @@ extension HoldfastClient {
         /// for each new connection, so you can change the password while the program runs: if the
         /// cluster has accepted this client before, calls wait for the new file until their
         /// deadline.
-        ///
-        /// - Parameters:
-        ///   - user: The user's name.
-        ///   - path: The file's path.
         public init(user: String, passwordFile path: String) {
             self.user = user
             source = .file(path)

@@ -16,13 +16,10 @@ extension HoldfastClient {
         fileprivate var effect: CallEffect { self == .always ? .idempotent : .atMostOnce }
     }
 
-    /// Reads a value.
+    /// Reads a value. A key has up to 4,096 bytes of UTF-8. `deadline` limits the whole call and
+    /// must be above zero; `nil` means ``Configuration/deadline``.
     ///
-    /// - Parameters:
-    ///   - key: Up to 4,096 bytes of UTF-8.
-    ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
     /// - Returns: The value; `nil` if there is none.
-    /// - Throws: ``HoldfastError``.
     public func get(
         _ key: String,
         deadline: Duration? = nil
@@ -34,16 +31,9 @@ extension HoldfastClient {
         }
     }
 
-    /// Writes a value, replacing an existing one.
-    ///
-    /// - Parameters:
-    ///   - key: Up to 4,096 bytes of UTF-8.
-    ///   - value: The bytes to store, up to the server's size limit.
-    ///   - timeToLive: The time until expiry, at least a millisecond, rounded up to milliseconds;
-    ///     `nil` for no expiry.
-    ///   - repetition: When the write is retried.
-    ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
-    /// - Throws: ``HoldfastError``.
+    /// Writes a value, replacing an existing one. The key and `deadline` are as for
+    /// ``get(_:deadline:)``, and the server limits the size of the value. `timeToLive` is at least
+    /// a millisecond, and is rounded up to milliseconds; with `nil` the value does not expire.
     public func set(
         _ key: String,
         _ value: [UInt8],
@@ -58,16 +48,10 @@ extension HoldfastClient {
     }
 
     /// Writes a value if the key does not exist. A write with an unknown outcome is never retried:
-    /// the retry could find the first attempt's value and wrongly return `false`.
+    /// the retry could find the first attempt's value and wrongly return `false`. The arguments are
+    /// as for ``set(_:_:expiresAfter:repetition:deadline:)``.
     ///
-    /// - Parameters:
-    ///   - key: Up to 4,096 bytes of UTF-8.
-    ///   - value: The bytes to store, up to the server's size limit.
-    ///   - timeToLive: The time until expiry, at least a millisecond, rounded up to milliseconds;
-    ///     `nil` for no expiry.
-    ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
     /// - Returns: Whether the value was written; `false` if the key already existed.
-    /// - Throws: ``HoldfastError``.
     public func setIfAbsent(
         _ key: String,
         _ value: [UInt8],
@@ -82,14 +66,9 @@ extension HoldfastClient {
         }
     }
 
-    /// Removes a value.
+    /// Removes a value. The key and `deadline` are as for ``get(_:deadline:)``.
     ///
-    /// - Parameters:
-    ///   - key: Up to 4,096 bytes of UTF-8.
-    ///   - repetition: When the removal is retried.
-    ///   - deadline: Time limit for the whole call, above zero; `nil` for the configured default.
     /// - Returns: Whether the final attempt removed a value.
-    /// - Throws: ``HoldfastError``.
     @discardableResult
     public func delete(
         _ key: String,

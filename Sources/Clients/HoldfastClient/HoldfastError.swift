@@ -50,8 +50,6 @@ public struct HoldfastError: Error, Hashable, Sendable {
         public var rawValue: String
 
         /// Creates a refusal from its raw value.
-        ///
-        /// - Parameter rawValue: The first word of an error reply, in upper case.
         public init(rawValue: String) { self.rawValue = rawValue }
 
         /// The data to change has a newer version, or a new token is already taken by a live or
@@ -86,12 +84,6 @@ public struct HoldfastError: Error, Hashable, Sendable {
     package var isLockedOut = false
 
     /// Creates an error; useful in tests of code that calls this client.
-    ///
-    /// - Parameters:
-    ///   - code: What happened.
-    ///   - outcome: Whether the call took effect.
-    ///   - message: A sentence for logs.
-    ///   - refusal: The server's error prefix if `code` is `refused`.
     public init(_ code: Code, outcome: Outcome, message: String, refusal: Refusal? = nil) {
         self.code = code
         self.outcome = outcome

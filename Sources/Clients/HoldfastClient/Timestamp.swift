@@ -6,9 +6,8 @@ public struct Timestamp: Hashable, Sendable {
     /// Milliseconds since 1970-01-01T00:00:00Z.
     public var millisecondsSince1970: Int64
 
-    /// Creates a timestamp from milliseconds since 1970-01-01T00:00:00Z.
-    ///
-    /// - Parameter millisecondsSince1970: Milliseconds; negative before 1970.
+    /// Creates a timestamp from milliseconds since 1970-01-01T00:00:00Z. They are negative before
+    /// 1970.
     public init(millisecondsSince1970: Int64) {
         self.millisecondsSince1970 = millisecondsSince1970
     }
@@ -16,7 +15,6 @@ public struct Timestamp: Hashable, Sendable {
     /// Returns the time from `earlier` to this timestamp; negative if `earlier` is later. Saturates
     /// at the limits of 64 bits.
     ///
-    /// - Parameter earlier: The timestamp to measure from.
     /// - Returns: A whole number of milliseconds.
     public func duration(since earlier: Timestamp) -> Duration {
         let (difference, overflow) = millisecondsSince1970.subtractingReportingOverflow(

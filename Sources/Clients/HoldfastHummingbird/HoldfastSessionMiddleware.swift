@@ -72,10 +72,6 @@ public struct HoldfastSessionMiddleware<Context: HoldfastRequestContext>: Router
     private let configuration: Configuration
 
     /// Creates a middleware. You must run the client yourself.
-    ///
-    /// - Parameters:
-    ///   - client: A client of the cluster.
-    ///   - configuration: Settings of the cookie, the deadline and the origin.
     public init(client: HoldfastClient, configuration: Configuration = Configuration()) {
         let names = [configuration.cookieName, configuration.deviceCookieName ?? ""]
         precondition(

@@ -8,11 +8,8 @@ import NIOConcurrencyHelpers
 
 extension RequestSession {
     /// Logs a user in with a short-lived token and a refresh token, and sets no cookie. Revokes the
-    /// request's previous session.
+    /// request's previous session. `options` are as for ``logIn(as:_:)``.
     ///
-    /// - Parameters:
-    ///   - subject: The session's owner.
-    ///   - options: Properties of the session, as for ``logIn(as:_:)``.
     /// - Returns: The session, whose two tokens you must send to the device.
     /// - Throws: 503 if the store cannot be reached; `HoldfastError` if it refuses.
     public func logInDevice(as subject: String, _ options: SessionOptions = SessionOptions())
@@ -66,7 +63,6 @@ extension RequestSession {
 
     /// Logs a device out by its refresh token, which works however long the device was offline.
     ///
-    /// - Parameter text: The refresh token as the device has sent it.
     /// - Throws: 400 if the text is no refresh token; 503 if the store cannot be reached.
     public func logOut(refreshToken text: String) async throws {
         let store = try requireStore()

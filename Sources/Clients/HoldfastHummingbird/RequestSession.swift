@@ -102,7 +102,6 @@ public final class RequestSession: Sendable {
     /// Returns the session if its login has the required assurance level.
     ///
     /// - Parameter assurance: The lowest acceptable assurance level, 1 to 3.
-    /// - Returns: The session.
     /// - Throws: 401 if there is no session, or its level is too low. For a bearer token, the
     ///   challenge then has the required level as `acr_values` (RFC 9470).
     public func require(assurance: Int = 1) throws -> ValidSession {
@@ -332,15 +331,8 @@ public final class RequestSession: Sendable {
         try await applyUpdate(initial: initial, change)
     }
 
-    /// Changes the session's attributes, also in ``current``; see `Sessions.update`.
-    ///
-    /// - Parameters:
-    ///   - type: The type of the attributes. Missing collections default to empty; if other
-    ///     properties may be missing, pass an initial value instead.
-    ///   - change: Changes the attributes. Runs on the caller's actor, perhaps several times.
-    /// - Returns: The attributes after the change.
-    /// - Throws: 401 if the user is not logged in, 503 if the store cannot be reached;
-    ///   `HoldfastError` if the store refuses, as after a conflict, or the fields do not decode.
+    /// Like the `update` that takes an initial value, but missing collections default to empty. If
+    /// other properties may be missing, pass an initial value instead.
     @discardableResult
     public nonisolated(nonsending) func update<Attributes: Codable & Sendable>(
         _ type: Attributes.Type,

@@ -9,10 +9,6 @@ public struct NodeAddress: Hashable, Sendable {
     public var port: Int
 
     /// Creates an address.
-    ///
-    /// - Parameters:
-    ///   - host: A host name or an IP address, without brackets.
-    ///   - port: The node's cluster port, 1 to 65,535.
     public init(host: String, port: Int) {
         self.host = host
         self.port = port

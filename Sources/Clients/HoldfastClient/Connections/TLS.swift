@@ -26,13 +26,9 @@ extension HoldfastClient {
 
         /// Trusts only the certificate authorities in a PEM file. If the nodes created their own
         /// certificates, `holdfast certs ca` prints this file. It is read again when it changes.
-        ///
-        /// - Parameter path: The file's path.
         public static func authority(file path: String) -> TLS { TLS(authority: .file(path)) }
 
         /// Trusts only the certificate authorities in a PEM string.
-        ///
-        /// - Parameter text: The PEM-encoded certificates.
         public static func authority(pem text: String) -> TLS { TLS(authority: .text(text)) }
     }
 }

@@ -4,16 +4,14 @@ package import HoldfastWire
 
 /// The policy operations; see ``HoldfastClient/policies``.
 ///
-/// They are meant for administration, not for use in request handlers.
+/// They are meant for administration, not for use in request handlers. `deadline`, `reason` and
+/// `by` are as for ``Sessions``.
 public struct Policies: Sendable {
     let client: HoldfastClient
 
     /// Sets a policy, replacing one with the same name. It applies at once, to existing sessions
     /// too.
     ///
-    /// - Parameters:
-    ///   - policy: The policy.
-    ///   - deadline: Time limit for the whole call.
     /// - Throws: ``HoldfastError``, a conflict if another client has set the policy meanwhile.
     ///   Retry after a conflict or an unknown outcome: the policy may have reached only some shard
     ///   groups, as ``list(deadline:)`` shows.
@@ -33,13 +31,9 @@ public struct Policies: Sendable {
         guard case .status = reply else { throw .malformedReply("HOLDFAST POLICY SET") }
     }
 
-    /// Permanently ends all existing sessions that use the given policy.
+    /// Permanently ends all existing sessions that use the given policy. The name `default` stands
+    /// for sessions without a policy.
     ///
-    /// - Parameters:
-    ///   - name: The policy's name; `default` for sessions without a policy.
-    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
-    ///   - actor: Who ends them; at most 256 bytes.
-    ///   - deadline: Time limit for the whole call.
     /// - Throws: ``HoldfastError``. Retry if the outcome is unknown; the retry also ends sessions
     ///   created in the meantime.
     public func endSessions(
@@ -57,9 +51,7 @@ public struct Policies: Sendable {
 
     /// Lists the policies that were set.
     ///
-    /// - Parameter deadline: Time limit for the whole call.
     /// - Returns: The policies by name, each with the number of shard groups that have it.
-    /// - Throws: ``HoldfastError``.
     public func list(deadline: Duration? = nil) async throws(HoldfastError) -> [ListedPolicy] {
         let arguments = Arguments("HOLDFAST", "POLICY", "LIST")
         let reply = try await client.sessions.send(arguments, nil, .read, deadline)
@@ -179,9 +171,7 @@ public struct Policy: Hashable, Sendable {
     /// and the minimum, is a sixteenth of the timeout or a minute.
     public var touchEvery: Duration?
 
-    /// Creates a policy without limits.
-    ///
-    /// - Parameter name: 1 to 64 visible ASCII characters.
+    /// Creates a policy without limits. For a valid name, see ``name``.
     public init(name: String) { self.name = name }
 }
 

@@ -25,10 +25,6 @@ extension Policy {
     }
 
     /// Creates a policy with the limits of a preset; all else is as in ``init(name:)``.
-    ///
-    /// - Parameters:
-    ///   - name: 1 to 64 visible ASCII characters.
-    ///   - preset: The preset with the limits.
     public init(name: String, preset: Preset) {
         self.init(name: name)
         switch preset {
@@ -47,9 +43,6 @@ extension Policy {
 
     /// Returns the preset for phones: tokens of 15 minutes with refresh tokens, and a new login
     /// after 90 days without a refresh, or after two years. An old refresh token ends the session.
-    ///
-    /// - Parameter name: 1 to 64 visible ASCII characters.
-    /// - Returns: The policy.
     public static func mobile(name: String = "mobile") -> Policy {
         var policy = Policy(name: name)
         (policy.idle, policy.lifetime) = (.seconds(90 * 86_400), .seconds(730 * 86_400))

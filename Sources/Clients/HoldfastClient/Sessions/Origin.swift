@@ -29,8 +29,6 @@ public struct Mismatch: Hashable, Sendable {
         public var rawValue: String
 
         /// Creates a part from its raw value.
-        ///
-        /// - Parameter rawValue: The part's name as the server sends it.
         public init(rawValue: String) { self.rawValue = rawValue }
 
         /// The network address.
@@ -53,10 +51,6 @@ public struct Mismatch: Hashable, Sendable {
     public var stepUp: StepUp?
 
     /// Creates a mismatch; useful in tests.
-    ///
-    /// - Parameters:
-    ///   - parts: The parts that differ.
-    ///   - stepUp: The session, if its holder may continue after a new login.
     public init(parts: Set<Part>, stepUp: StepUp? = nil) {
         self.parts = parts
         self.stepUp = stepUp
@@ -70,10 +64,6 @@ public struct Mismatch: Hashable, Sendable {
         public var handle: SessionHandle
 
         /// Creates a step-up; useful in tests.
-        ///
-        /// - Parameters:
-        ///   - subject: The session's subject.
-        ///   - handle: The session's handle.
         public init(subject: String, handle: SessionHandle) {
             self.subject = subject
             self.handle = handle

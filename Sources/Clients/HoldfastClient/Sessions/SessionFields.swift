@@ -13,8 +13,6 @@ public struct SessionFields: Hashable, Sendable {
     public init() {}
 
     /// Creates fields from a dictionary.
-    ///
-    /// - Parameter fields: The value for each field name.
     public init(_ fields: [String: [UInt8]]) {
         for (name, value) in fields { self[name] = value }
     }

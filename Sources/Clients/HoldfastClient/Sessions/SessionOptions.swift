@@ -66,11 +66,6 @@ public struct SessionOptions: Sendable {
     public var requestKey: String?
 
     /// Creates options; what is not given has the server's default.
-    ///
-    /// - Parameters:
-    ///   - idle: See ``idle``.
-    ///   - lifetime: See ``lifetime``.
-    ///   - fields: See ``fields``.
     public init(
         idle: Duration? = nil,
         lifetime: Duration? = nil,

@@ -27,8 +27,6 @@ public struct Session: Equatable, Sendable {
         public var rawValue: String
 
         /// Creates a result from its name.
-        ///
-        /// - Parameter rawValue: The name as the server sends it.
         public init(rawValue: String) { self.rawValue = rawValue }
 
         /// The new session has the guest's fields.

@@ -9,14 +9,9 @@ extension Sessions {
     /// Maximum number of attempts of an update.
     private static let updateAttemptsMax = 8
 
-    /// Creates a session with attributes.
+    /// Creates a session with attributes. Their JSON must be an object: each property becomes a
+    /// field, and takes precedence over one in `options`.
     ///
-    /// - Parameters:
-    ///   - subject: The session's owner, 1 to 1,024 bytes of UTF-8.
-    ///   - attributes: A value whose JSON is an object. Each property becomes a field.
-    ///   - options: Properties of the session. Its fields are merged with `attributes`, which take
-    ///     precedence.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its token, which is returned only here.
     /// - Throws: ``HoldfastError``, as ``create(for:_:deadline:)``; with code `invalidArgument` if
     ///   `attributes` cannot be encoded as a JSON object.
@@ -67,17 +62,7 @@ extension Sessions {
     /// Changes a session's attributes without an initial value. Missing collections default to
     /// empty; any other missing non-optional property is an error.
     ///
-    /// - Parameters:
-    ///   - type: The type of the attributes.
-    ///   - token: The session's token.
-    ///   - origin: Where the token was presented from, for policies that bind sessions.
-    ///   - deadline: Time limit for the whole call.
-    ///   - change: Changes the attributes. Runs on the caller's actor, perhaps several times.
-    /// - Returns: The attributes after the change; `nil` if the session is not valid.
-    /// - Throws: ``HoldfastError``. Its code is `undecodable` if the fields do not decode to
-    ///   `type`, for example if the field of a non-optional property is not JSON. Its refusal is
-    ///   ``HoldfastError/Refusal/conflict`` in the same two cases as with an initial value: after
-    ///   eight attempts with outcome `notDone`, or at once with outcome `unknown`.
+    /// In all else it is like the `update` that takes an initial value.
     @discardableResult
     public nonisolated(nonsending) func update<Attributes: Codable & Sendable>(
         _ type: Attributes.Type,
@@ -173,8 +158,7 @@ extension Sessions {
 extension ValidSession {
     /// Decodes the attributes from the fields. Validate with `fields: .all` to use this.
     ///
-    /// - Parameter type: The type of the attributes. Missing collections default to empty.
-    /// - Returns: The attributes.
+    /// - Returns: The attributes. Missing collections default to empty.
     /// - Throws: ``HoldfastError`` with code `undecodable` if the fields do not decode to the type.
     public func attributes<Attributes: Decodable>(
         _ type: Attributes.Type
@@ -185,7 +169,6 @@ extension ValidSession {
     /// Decodes the attributes from the fields. Validate with `fields: .all` to use this.
     ///
     /// - Parameter initial: Supplies the properties that the session lacks.
-    /// - Returns: The attributes.
     /// - Throws: ``HoldfastError`` with code `undecodable` if the fields do not decode to the type.
     public func attributes<Attributes: Codable>(
         _ initial: Attributes

@@ -6,9 +6,6 @@ import HoldfastWire
 extension Sessions {
     /// Requests a challenge for the holder's device to sign.
     ///
-    /// - Parameters:
-    ///   - token: The session's token.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: A challenge that is valid for one signature within 30 seconds; `nil` if the
     ///   session is not valid.
     /// - Throws: ``HoldfastError``, a refusal if the session was created without a key.

@@ -31,15 +31,10 @@ extension Sessions {
         SessionEvents(sessions: self, cursor: cursor, interval: interval)
     }
 
-    /// Reads one page of events.
+    /// Reads one page of events. `limit` is the maximum number of events per shard group, 1 to
+    /// 1,000, or `nil` for the server's default.
     ///
-    /// - Parameters:
-    ///   - cursor: Where the previous page ended.
-    ///   - limit: Maximum number of events per shard group, 1 to 1,000; `nil` for the server's
-    ///     default.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The events after the cursor; there may be none.
-    /// - Throws: ``HoldfastError``.
     public func eventPage(
         after cursor: EventCursor,
         limit: Int? = nil,
@@ -60,8 +55,6 @@ public struct EventCursor: Hashable, Sendable {
     public var rawValue: String
 
     /// Creates a cursor from its raw value.
-    ///
-    /// - Parameter rawValue: The stored raw value of a cursor.
     public init(rawValue: String) { self.rawValue = rawValue }
 
     /// The position before the oldest event that is kept.
@@ -88,8 +81,6 @@ public struct SessionEvent: Hashable, Sendable {
         public var rawValue: String
 
         /// Creates a kind from its raw value.
-        ///
-        /// - Parameter rawValue: The kind's name as the server sends it.
         public init(rawValue: String) { self.rawValue = rawValue }
 
         /// The session was created by a login.

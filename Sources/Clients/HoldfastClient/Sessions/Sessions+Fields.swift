@@ -5,15 +5,10 @@
 import HoldfastWire
 
 extension Sessions {
-    /// Reads fields without restarting the idle timeout.
+    /// Reads fields without restarting the idle timeout. Without `names`, reads all.
     ///
-    /// - Parameters:
-    ///   - token: The session's token.
-    ///   - names: The fields to read; `nil` for all.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The fields that exist; `nil` if the session is not valid. See
     ///   ``SessionFields/dictionary`` for how names that Swift treats as equal are kept apart.
-    /// - Throws: ``HoldfastError``.
     public func fields(
         of token: SessionToken,
         named names: [String]? = nil,
@@ -22,14 +17,10 @@ extension Sessions {
         try await exactFields(of: token, named: names, deadline: deadline)?.dictionary
     }
 
-    /// Reads fields by their exact names, without restarting the idle timeout.
+    /// Reads fields by their exact names, without restarting the idle timeout. Without `names`,
+    /// reads all.
     ///
-    /// - Parameters:
-    ///   - token: The session's token.
-    ///   - names: The fields to read; `nil` for all.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The fields that exist; `nil` if the session is not valid.
-    /// - Throws: ``HoldfastError``.
     public func exactFields(
         of token: SessionToken,
         named names: [String]? = nil,
@@ -45,14 +36,9 @@ extension Sessions {
         return try ReplyMap.fields(reply, "SESSION GET")
     }
 
-    /// Sets fields and keeps all others.
+    /// Sets fields and keeps all others. Needs at least one field. If `version` is given and the
+    /// session has another, the call is refused with ``HoldfastError/Refusal/conflict``.
     ///
-    /// - Parameters:
-    ///   - fields: The fields to set; at least one.
-    ///   - token: The session's token.
-    ///   - version: The expected session version; `nil` for any. If the version differs, the call
-    ///     is refused with ``HoldfastError/Refusal/conflict``.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session's new version; `nil` if the session is not valid and nothing was
     ///   stored.
     /// - Throws: ``HoldfastError``. If the outcome is unknown, a retry with the same version may be
@@ -68,18 +54,7 @@ extension Sessions {
         return try await set(fields, in: token, ifVersion: version, deadline: deadline)
     }
 
-    /// Sets fields by their exact names and keeps all others.
-    ///
-    /// - Parameters:
-    ///   - fields: The fields to set; at least one.
-    ///   - token: The session's token.
-    ///   - version: The expected session version; `nil` for any. If the version differs, the call
-    ///     is refused with ``HoldfastError/Refusal/conflict``.
-    ///   - deadline: Time limit for the whole call.
-    /// - Returns: The session's new version; `nil` if the session is not valid and nothing was
-    ///   stored.
-    /// - Throws: ``HoldfastError``. If the outcome is unknown, a retry with the same version may be
-    ///   refused because the first call succeeded.
+    /// Sets fields by their exact names, and is otherwise like the `set` that takes a dictionary.
     @discardableResult
     public func set(
         _ fields: SessionFields,
@@ -97,14 +72,9 @@ extension Sessions {
         return try await sendForInteger(arguments, token, "SESSION SET", deadline)
     }
 
-    /// Removes fields.
+    /// Removes fields. Needs at least one name.
     ///
-    /// - Parameters:
-    ///   - names: The fields to remove; at least one.
-    ///   - token: The session's token.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: How many fields existed; `nil` if the session is not valid.
-    /// - Throws: ``HoldfastError``.
     @discardableResult
     public func unset(
         _ names: [String],
@@ -121,10 +91,6 @@ extension Sessions {
 
     /// Reads a field and removes it. If several callers take the field, only one gets the value.
     ///
-    /// - Parameters:
-    ///   - name: The field's name.
-    ///   - token: The session's token.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The value; `nil` if the field does not exist or the session is not valid.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, the value may be gone.
     public func take(

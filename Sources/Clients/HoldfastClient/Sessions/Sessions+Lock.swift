@@ -91,12 +91,8 @@ extension Sessions {
 
     /// Releases a lock.
     ///
-    /// - Parameters:
-    ///   - lock: The lock.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the final attempt released the lock. `false` if the lease had expired, or
     ///   an earlier attempt of the same call released the lock.
-    /// - Throws: ``HoldfastError``.
     @discardableResult
     public func unlock(
         _ lock: SessionLock,

@@ -11,9 +11,9 @@ extension Session {
     public struct RefreshToken: Equatable, Sendable, CustomStringConvertible, CustomReflectable {
         let secret: RefreshSecret
 
-        /// Reads a refresh token as its holder presents it.
+        /// Reads a refresh token as its holder presents it. It has 81 characters that are safe in
+        /// headers and forms.
         ///
-        /// - Parameter rawValue: The text: 81 characters that are safe in headers and forms.
         /// - Returns: `nil` if the text cannot be a refresh token; the cluster need not be asked.
         public init?(rawValue: String) {
             guard let secret = RefreshSecret(parsing: Array(rawValue.utf8)) else { return nil }
@@ -38,10 +38,6 @@ extension Session {
         public var signature: [UInt8]
 
         /// Creates a proof.
-        ///
-        /// - Parameters:
-        ///   - publicKey: See ``publicKey``.
-        ///   - signature: See ``signature``.
         public init(publicKey: [UInt8], signature: [UInt8]) {
             (self.publicKey, self.signature) = (publicKey, signature)
         }
@@ -113,13 +109,7 @@ extension Sessions {
 
     /// Permanently ends a session, by any refresh token that it has had.
     ///
-    /// - Parameters:
-    ///   - refreshToken: The refresh token that the holder presented.
-    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
-    ///   - actor: Who ends it; at most 256 bytes.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the final attempt ended the session. In either case it has ended.
-    /// - Throws: ``HoldfastError``.
     @discardableResult
     public func revoke(
         refreshToken: Session.RefreshToken,

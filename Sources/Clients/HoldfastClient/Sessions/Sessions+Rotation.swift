@@ -53,9 +53,6 @@ extension Sessions {
     /// Gives a session a new token, and keeps the old one valid until the new one is used. Call it
     /// when ``ValidSession/mustRotate`` is set: a lost response then logs no user out.
     ///
-    /// - Parameters:
-    ///   - token: The session's token.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its new token, or how the session ended.
     /// - Throws: ``HoldfastError``. The old token then stays valid.
     public func rotateUntilUsed(_ token: SessionToken, deadline: Duration? = nil)

@@ -13,15 +13,8 @@ extension Sessions {
     }
 
     /// Lists a page of a subject's live sessions. A session that is rotated between two calls may
-    /// appear in both.
-    ///
-    /// - Parameters:
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - cursor: The cursor of the previous page; `nil` for the first page.
-    ///   - count: The maximum number of sessions; above zero.
-    ///   - deadline: Time limit for the whole call.
-    /// - Returns: The page.
-    /// - Throws: ``HoldfastError``.
+    /// appear in both. `cursor` is that of the previous page, or `nil` for the first. A page has at
+    /// most `count` sessions, which must be above zero.
     public func page(
         of subject: String,
         after cursor: String? = nil,
@@ -40,15 +33,8 @@ extension Sessions {
 
     /// Permanently ends a session only if it is this subject's, so the handle may come from a user.
     ///
-    /// - Parameters:
-    ///   - handle: The session's handle.
-    ///   - subject: The owner that the session must have.
-    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
-    ///   - actor: Who ends it; at most 256 bytes.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the final attempt ended the session. In either case the subject has no
     ///   live session with this handle.
-    /// - Throws: ``HoldfastError``.
     @discardableResult
     public func revoke(
         _ handle: SessionHandle,
@@ -61,14 +47,10 @@ extension Sessions {
         return try await revoke(handle.rawValue, handle, reason, actor, deadline, of: owner)
     }
 
-    /// Returns the events of a subject that the cluster still keeps.
+    /// Returns the events of a subject that the cluster still keeps. `count` is their maximum
+    /// number, 1 to 1,000.
     ///
-    /// - Parameters:
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - count: The maximum number of events, 1 to 1,000.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The events, newest first.
-    /// - Throws: ``HoldfastError``.
     public func history(
         of subject: String,
         count: Int = 100,
@@ -85,10 +67,6 @@ extension Sessions {
     ///
     /// One administrative event still names the subject. Backups and audit trails are not changed.
     ///
-    /// - Parameters:
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - actor: Who erases it; at most 256 bytes.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The number of sessions that the final attempt ended.
     /// - Throws: ``HoldfastError``, as ``revokeAll(of:except:reason:by:deadline:)`` does.
     @discardableResult
@@ -102,12 +80,9 @@ extension Sessions {
         return try await send(arguments, slot(of: subject), .idempotent, deadline).count("FORGET")
     }
 
-    /// Sets fields in all live sessions of a subject at once, and keeps their other fields.
+    /// Sets fields in all live sessions of a subject at once, and keeps their other fields. Needs
+    /// at least one field.
     ///
-    /// - Parameters:
-    ///   - fields: The fields to set; at least one.
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The number of sessions.
     /// - Throws: ``HoldfastError``. If one session would be too large, none is changed.
     @discardableResult
@@ -117,12 +92,9 @@ extension Sessions {
         try await setAll(SessionFields(fields), of: subject, deadline: deadline)
     }
 
-    /// Sets fields by their exact names in all live sessions of a subject at once.
+    /// Sets fields by their exact names in all live sessions of a subject at once. Needs at least
+    /// one field.
     ///
-    /// - Parameters:
-    ///   - fields: The fields to set; at least one.
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The number of sessions.
     /// - Throws: ``HoldfastError``. If one session would be too large, none is changed.
     @discardableResult
@@ -133,14 +105,9 @@ extension Sessions {
         return try await changeAll("SETALL", subject, pairs, deadline)
     }
 
-    /// Removes fields from all live sessions of a subject at once.
+    /// Removes fields from all live sessions of a subject at once. Needs at least one name.
     ///
-    /// - Parameters:
-    ///   - names: The fields to remove; at least one.
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The number of sessions.
-    /// - Throws: ``HoldfastError``.
     @discardableResult
     public func unsetAll(_ names: [String], of subject: String, deadline: Duration? = nil)
         async throws(HoldfastError) -> Int

@@ -13,18 +13,20 @@ import HoldfastWire
 /// may be executed again: for example, a retried renewal restarts the timeouts again. Calling a
 /// method again after an error is a new request, not a retry.
 ///
-/// `deadline` limits the whole call and must be above zero; `nil` means
-/// ``HoldfastClient/Configuration/deadline``.
+/// These arguments have the same meaning in all methods:
+///
+/// - `deadline` limits the whole call and must be above zero; `nil` means
+///   ``HoldfastClient/Configuration/deadline``.
+/// - A subject is the owner of sessions, 1 to 1,024 bytes of UTF-8.
+/// - An origin is where a token was presented from. A policy may bind sessions to it.
+/// - `reason` and `by` say why a session ends and who ends it. Lists and logs record them. Each has
+///   at most 256 bytes.
 public struct Sessions: Sendable {
     let client: HoldfastClient
 
     /// Creates a session. A retry finds the session that the first attempt created, and never
     /// creates another.
     ///
-    /// - Parameters:
-    ///   - subject: The session's owner, 1 to 1,024 bytes of UTF-8.
-    ///   - options: Properties of the session.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The session with its token, which is returned only here.
     /// - Throws: ``HoldfastError``; its refusals include `limit` and `full`. If its outcome is
     ///   unknown, there may be a session whose token is lost.
@@ -63,16 +65,10 @@ public struct Sessions: Sendable {
         return Session(token: token, state: state, deviceRecognition: try map.deviceRecognition())
     }
 
-    /// Checks whether a token is valid.
+    /// Checks whether a token is valid. `touch` restarts the session's idle timeout, and `fields`
+    /// selects the fields to return.
     ///
-    /// - Parameters:
-    ///   - token: The token that the session's holder presented.
-    ///   - origin: The origin of the request. A policy may bind sessions to it.
-    ///   - touch: Whether to restart the session's idle timeout.
-    ///   - fields: The fields of the session to return.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: `valid` only if the cluster confirmed it after this call began.
-    /// - Throws: ``HoldfastError``.
     public func validate(
         _ token: SessionToken,
         from origin: Origin = Origin(),
@@ -87,15 +83,8 @@ public struct Sessions: Sendable {
     /// Like ``validate(_:from:touch:fields:deadline:)``, but also returns whether a refresh would
     /// help.
     ///
-    /// - Parameters:
-    ///   - token: The token that the session's holder presented.
-    ///   - origin: The origin of the request. A policy may bind sessions to it.
-    ///   - touch: Whether this counts as a use of the token.
-    ///   - fields: The fields of the session to return.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The validation. `canRefresh` is `true` if the token has expired while its session
     ///   lives.
-    /// - Throws: ``HoldfastError``.
     public func check(
         _ token: SessionToken,
         from origin: Origin = Origin(),
@@ -123,16 +112,10 @@ public struct Sessions: Sendable {
     }
 
     /// Renews a session: restarts its idle timeout and, if `lifetime` is given, its absolute
-    /// timeout.
+    /// timeout. Both are rounded up to seconds, and `nil` keeps the present value. An `idle` of
+    /// zero means no idle timeout. `lifetime` counts from now, and must be above zero.
     ///
-    /// - Parameters:
-    ///   - token: The session's token.
-    ///   - idle: The new idle timeout, rounded up to seconds; zero for none, `nil` to keep it.
-    ///   - lifetime: The new absolute timeout, counted from now, above zero, rounded up to seconds;
-    ///     `nil` to keep it.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The renewed session, or how it ended.
-    /// - Throws: ``HoldfastError``.
     public func renew(
         _ token: SessionToken,
         idle: Duration? = nil,
@@ -147,14 +130,8 @@ public struct Sessions: Sendable {
 
     /// Permanently ends a session.
     ///
-    /// - Parameters:
-    ///   - token: The session's token.
-    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
-    ///   - actor: Who ends it; at most 256 bytes.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the final attempt ended the session. `false` if it had already ended,
     ///   possibly through an earlier attempt of this call. In either case the session has ended.
-    /// - Throws: ``HoldfastError``.
     @discardableResult
     public func revoke(
         _ token: SessionToken,
@@ -168,14 +145,8 @@ public struct Sessions: Sendable {
     /// Permanently ends a session, by its handle. If that comes from a user, call
     /// ``revoke(_:of:reason:by:deadline:)`` instead.
     ///
-    /// - Parameters:
-    ///   - handle: The session's handle.
-    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
-    ///   - actor: Who ends it; at most 256 bytes.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: Whether the final attempt ended the session. `false` if it had already ended,
     ///   possibly through an earlier attempt of this call. In either case the session has ended.
-    /// - Throws: ``HoldfastError``.
     @discardableResult
     public func revoke(
         _ handle: SessionHandle,
@@ -188,12 +159,6 @@ public struct Sessions: Sendable {
 
     /// Permanently ends all sessions of a subject, except `kept` if given.
     ///
-    /// - Parameters:
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - kept: The session that remains.
-    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
-    ///   - actor: Who ends them; at most 256 bytes.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The number of sessions that the final attempt ended. Sessions ended by earlier
     ///   attempts of this call are not counted.
     /// - Throws: ``HoldfastError``. If its outcome is unknown, and in rare cases after a lost
@@ -210,16 +175,9 @@ public struct Sessions: Sendable {
     }
 
     /// Permanently ends those sessions of a subject in which a field has a value, such as the `sid`
-    /// of an identity provider. The devices stay trusted.
+    /// of an identity provider. The devices stay trusted. The value is compared exactly, as UTF-8.
+    /// The session `kept` remains.
     ///
-    /// - Parameters:
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - field: The field's name.
-    ///   - value: Its exact value, as UTF-8.
-    ///   - kept: The session that remains.
-    ///   - reason: The reason to record in lists and logs; at most 256 bytes.
-    ///   - actor: Who ends them; at most 256 bytes.
-    ///   - deadline: Time limit for the whole call.
     /// - Returns: The number of sessions that the final attempt ended.
     /// - Throws: ``HoldfastError``, as ``revokeAll(of:except:reason:by:deadline:)`` does.
     @discardableResult
@@ -253,13 +211,8 @@ public struct Sessions: Sendable {
         )
     }
 
-    /// Lists the live sessions of a subject, in the server's order.
-    ///
-    /// - Parameters:
-    ///   - subject: The sessions' owner, 1 to 1,024 bytes of UTF-8.
-    ///   - fields: The names of at most 16 fields, for ``SessionInfo/fields``.
-    ///   - deadline: Time limit for the whole call.
-    /// - Throws: ``HoldfastError``.
+    /// Lists the live sessions of a subject, in the server's order. `fields` names at most 16
+    /// fields, such as push tokens, for ``SessionInfo/fields``.
     public func sessions(
         of subject: String,
         fields: [String] = [],

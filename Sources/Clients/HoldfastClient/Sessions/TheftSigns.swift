@@ -9,8 +9,6 @@ extension Session {
             public var rawValue: String
 
             /// Creates a status from its name.
-            ///
-            /// - Parameter rawValue: The name as the server sends it.
             public init(rawValue: String) { self.rawValue = rawValue }
 
             /// The cluster knew no device of the subject.
@@ -36,8 +34,6 @@ extension ValidSession {
         public var rawValue: String
 
         /// Creates an alert from its name.
-        ///
-        /// - Parameter rawValue: The name as the server sends it.
         public init(rawValue: String) { self.rawValue = rawValue }
 
         /// The session was used from a new place, as is usual for a phone.
