@@ -494,7 +494,7 @@ struct SealedStoreTests {
             _ = try RowSeal.open(blob, sequence: 8, keys)
         }
         let (head, context) = try #require(keys.begin(purpose: SnapshotSeal.purpose))
-        let seal = SnapshotSeal(context, header: [1, 2, 3])
+        let seal = SnapshotSeal(context: context, header: [1, 2, 3])
         var sealed = ByteWriter()
         seal.encrypt(row[...], number: 4, into: &sealed)
         let box = sealed.bytes
@@ -503,7 +503,7 @@ struct SealedStoreTests {
             _ = try seal.decrypt(box[...], number: 5)
         }
         let other = SnapshotSeal(
-            try keys.resume(head, purpose: SnapshotSeal.purpose),
+            context: try keys.resume(head, purpose: SnapshotSeal.purpose),
             header: [1, 2, 4]
         )
         #expect(throws: DecodeError.checksumMismatch) {

@@ -212,3 +212,13 @@ extension LogStore {
         }
     }
 }
+
+extension LogStore {
+    /// The size of the journal's rows, and of those that are still needed.
+    var journalBytes: (total: Int, live: Int) { (map.totalBytes, map.liveBytes) }
+}
+
+extension Journal {
+    /// Makes every later write fail, like a failed disk.
+    func failFromNowOn() throws { try database.executeScript("PRAGMA query_only = 1") }
+}

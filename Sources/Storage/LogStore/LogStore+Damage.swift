@@ -58,22 +58,10 @@ extension LogStore {
         guard votes.writes >= contents.votes else { throw .damage(.oldVotes) }
         let database = path + DataDirectory.databaseName
         guard access(database, F_OK) == 0 else { return }
-        let states = try lastHardStates(database, contents, identity, keys)
-        guard states.allSatisfy({ votes.records[Int($0.rawValue)].covers($1) }) else {
-            throw .damage(.oldVotes)
-        }
-    }
-
-    /// Returns the hard states in the readable rows, up to the first unreadable one.
-    private static func lastHardStates(
-        _ database: String,
-        _ durable: Sidecar.Contents,
-        _ identity: Identity,
-        _ keys: SealingKeys
-    ) throws(LogStoreError) -> [GroupID: HardState] {
+        // The hard states in the readable rows, up to the first unreadable one.
         var states: [GroupID: HardState] = [:]
         do {
-            _ = try JournalReader.inspect(database, durable.row, identity, keys, progress: nil) {
+            _ = try JournalReader.inspect(database, contents.row, identity, keys, progress: nil) {
                 for part in $0.parts { states[part.group] = part.hardState }
             }
         } catch {
@@ -81,7 +69,9 @@ extension LogStore {
             let reason = failure("reading the journal", error)
             guard case .damage = reason else { throw reason }
         }
-        return states
+        guard states.allSatisfy({ votes.records[Int($0.rawValue)].covers($1) }) else {
+            throw .damage(.oldVotes)
+        }
     }
 
     /// Whether `damaged-1` exists. `false` proves nothing, because the operator may remove it.

@@ -49,11 +49,10 @@ extension LogStore {
             let hadVoteFile = votes != nil
             let changed = try reconcileVotes(of: &groups, durable)
             for (index, found) in loadSnapshots(of: groups, names, load).enumerated() {
-                let names = names[index]
                 try chooseSnapshot(
                     found.get(),
                     for: &groups[index],
-                    names,
+                    names[index],
                     hadVoteFile: hadVoteFile,
                     lostGroups,
                     load
@@ -182,11 +181,10 @@ extension LogStore {
         _ lostGroups: LostGroups,
         _ load: SnapshotLoader
     ) throws(LogStoreError) {
-        guard let mark = found.mark else {
-            // A repairing group fetches a snapshot from the other nodes.
-            if group.hardState.isRepairing, group.base == .origin {
-                return try setAside(found.unusable, of: &group)
-            }
+        var found = found
+        // A repairing group fetches a snapshot from the other nodes.
+        let canFetch = group.hardState.isRepairing && group.base == .origin
+        if found.mark == nil, !canFetch {
             // A missing snapshot is normal only while the journal has no rows.
             if found.unusable.isEmpty, last.sequence == 0 { return }
             let newest = found.unusable.first?.error
@@ -198,32 +196,20 @@ extension LogStore {
             else { throw error }
             group.reset(because: damage)
             // After the reset, any older snapshot is usable.
-            return try chooseSnapshot(
-                snapshots.firstUsable(of: names, from: group.base.index, load),
-                for: &group,
-                names,
-                hadVoteFile: hadVoteFile,
-                lostGroups,
-                load
-            )
+            found = try snapshots.firstUsable(of: names, from: group.base.index, load)
         }
-        // Having neither a vote file nor rows is normal only in a new directory, whose snapshots
-        // are all at index 0. Otherwise both were lost, and the node does not know its votes.
-        let isNewDirectory =
-            mark.position == .origin && !Self.hasSetAsideJournal(in: directory.path)
-        guard hadVoteFile || last.sequence > 0 || isNewDirectory else {
-            throw .damage(.missingRow(sequence: 1))
+        if let mark = found.mark {
+            // Having neither a vote file nor rows is normal only in a new directory, whose
+            // snapshots are all at index 0. Otherwise both were lost, and the node does not know
+            // its votes.
+            let isNewDirectory =
+                mark.position == .origin && !Self.hasSetAsideJournal(in: directory.path)
+            guard hadVoteFile || last.sequence > 0 || isNewDirectory else {
+                throw .damage(.missingRow(sequence: 1))
+            }
+            group.snapshot = mark
         }
-        group.snapshot = mark
-        try setAside(found.unusable, of: &group)
-    }
-
-    /// Renames the unusable snapshots, and lists them in `group.skipped`.
-    private func setAside(
-        _ unusable: [(name: SnapshotName, error: LogStoreError)],
-        of group: inout RecoveredGroup
-    ) throws(LogStoreError) {
-        for (name, error) in unusable {
+        for (name, error) in found.unusable {
             group.skipped.append(try snapshots.setAside(name, because: error))
         }
     }

@@ -84,9 +84,6 @@ package final class LogStore {
 
     package var lastRow: UInt64 { last.sequence }
 
-    /// The size of the journal's rows, and of those that are still needed.
-    package var journalBytes: (total: Int, live: Int) { (map.totalBytes, map.liveBytes) }
-
     /// Distinguishes this directory from all others that the node ever had: a random number, not 0,
     /// generated when the directory was created.
     package var incarnation: UInt64 { directory.identity.incarnation }
@@ -274,26 +271,19 @@ package final class LogStore {
             statistics.bytes += blob.count
             statistics.rows += 1
         }
-        do {
+        try attempt(call) {
             // The votes come first: the journal must never contain the only copy of a vote.
             precondition(votes != nil, "recover opens the vote file")
             try votes?.persist(parts)
             try journal.insert(rows, from: first, replacing: older)
-        } catch {
-            throw fail(call, error)
         }
-        do {
-            try sidecar.write(Sidecar.Contents(row: last, votes: votes?.writes ?? 0))
-        } catch {
-            throw fail("writing the sidecar", error)
-        }
+        try attempt("writing the sidecar") { try sidecar.write(sidecarContents) }
         for part in parts { hardStates[Int(part.group.rawValue)] = part.hardState }
     }
 
-    /// Makes the sidecar durable, with the latest row and the count of vote writes.
-    func syncSidecar() throws(LogStoreError) {
-        try sidecar.persist(Sidecar.Contents(row: last, votes: votes?.writes ?? 0))
-    }
+    private var sidecarContents: Sidecar.Contents { .init(row: last, votes: votes?.writes ?? 0) }
+
+    func syncSidecar() throws(LogStoreError) { try sidecar.persist(sidecarContents) }
 
     /// Splits a part into parts of limited size, each with the hard state.
     private static func split(_ whole: RowPart) -> [RowPart] {

@@ -49,13 +49,11 @@ package enum LogStoreError: Error, Hashable, Sendable {
     /// A received snapshot is invalid. It was discarded; the store and its older snapshots are
     /// unchanged.
     case invalidSnapshot(GroupID, LogPosition, DecodeError)
-    /// The store is already closed.
     case closed
 }
 
 /// Stored data that is missing or changed.
 package enum Damage: Hashable, Sendable {
-    /// A file of the directory is missing.
     case missingFile(String)
     /// The identity file is unreadable.
     case identity

@@ -84,9 +84,8 @@ struct Recovery {
 
     /// Validates and returns all groups. The Raft core relies on consistent logs.
     consuming func finish() throws(LogStoreError) -> [RecoveredGroup] {
-        var groups: [RecoveredGroup] = []
-        for log in logs { groups.append(try log.recovered(lastRow: last.sequence)) }
-        return groups
+        let lastRow = last.sequence
+        return try logs.map { log throws(LogStoreError) in try log.recovered(lastRow: lastRow) }
     }
 }
 
@@ -96,14 +95,9 @@ private struct RecoveringLog {
     /// Whether the entries are known to follow the base directly; a gap is then damage. `false`
     /// while the actual base may be in a row that has not been read yet.
     var isContiguous: Bool
-    private var hardState = HardState()
-    private var base = LogPosition.origin
-    private var entries: [Entry] = []
-
-    init(group: GroupID, isContiguous: Bool) {
-        self.group = group
-        self.isContiguous = isContiguous
-    }
+    var hardState = HardState()
+    var base = LogPosition.origin
+    var entries: [Entry] = []
 
     mutating func replay(_ part: RowPart, sequence: UInt64) throws(LogStoreError) {
         hardState = part.hardState

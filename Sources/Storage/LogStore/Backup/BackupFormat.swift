@@ -19,7 +19,6 @@
 import Bytes
 package import RaftCore
 
-/// The content of a backup's header.
 package struct BackupHeader: Hashable, Sendable {
     /// The cluster that was backed up.
     package var cluster: ClusterID
@@ -96,16 +95,10 @@ enum BackupFormat {
     static func part(_ bytes: [UInt8]) throws(DecodeError) -> BackupPart {
         var reader = try ByteReader(checked: bytes[...])
         let group = GroupID(try reader.readUInt16())
-        let term = Term(try reader.readUInt64())
-        let index = LogIndex(try reader.readUInt64())
-        try SnapshotFormat.check(LogPosition(term: term, index: index))
+        let position = try SnapshotFormat.readPosition(&reader)
         let byteCount = try reader.readUInt64()
         try reader.expectEnd()
-        return BackupPart(
-            group: group,
-            position: LogPosition(term: term, index: index),
-            byteCount: byteCount
-        )
+        return BackupPart(group: group, position: position, byteCount: byteCount)
     }
 }
 

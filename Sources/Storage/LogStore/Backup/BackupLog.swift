@@ -71,14 +71,8 @@ package enum BackupRecord {
                 )
             case 2:
                 let (complete, silent) = try (reader.readVarint(), reader.readVarint())
-                let birth = try reader.readVarint()
-                self = .progress(
-                    .init(
-                        completeUntil: complete,
-                        silentAt: silent == 0 ? nil : silent,
-                        birth: birth
-                    )
-                )
+                let (silentAt, birth) = (silent == 0 ? nil : silent, try reader.readVarint())
+                self = .progress(.init(completeUntil: complete, silentAt: silentAt, birth: birth))
             case let kind: throw .unknownTag(kind)
             }
         } catch {
@@ -147,13 +141,10 @@ package struct BackupLog {
         var next = backup.positions[Int(group.rawValue)].index.next
         for (file, start) in places[Int(group.rawValue)] {
             var offset = start
-            guard
-                case .entries(_, _, let last, let sealed) = try BackupRecord(
-                    file,
-                    at: &offset,
-                    groups: ends.count
-                )
-            else { throw .damage(.missingFile(file.path)) }
+            let record = try BackupRecord(file, at: &offset, groups: ends.count)
+            guard case .entries(_, _, let last, let sealed) = record else {
+                throw .damage(.missingFile(file.path))
+            }
             let entries = try seal.open(sealed, of: group, in: file.path, at: start).entries
             do {
                 for entry in entries where entry.index == next {

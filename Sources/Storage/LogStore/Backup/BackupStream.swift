@@ -4,7 +4,6 @@
 //
 // It must never send a byte of a backup that is not complete and verified.
 
-import Bytes
 import Dispatch
 import Glibc
 import NodeBasics
@@ -38,11 +37,9 @@ package struct OutgoingBackup: Sendable {
         // On its own thread, because the task that handles interrupts may need this one.
         let result: Result<CInt, LogStoreError> = await withCheckedContinuation { continuation in
             DispatchQueue.global().async {
-                continuation.resume(
-                    returning: Result { () throws(LogStoreError) in
-                        try Self.copy(file, to: descriptor)
-                    }
-                )
+                let code = Result { () throws(LogStoreError) in try Self.copy(file, to: descriptor)
+                }
+                continuation.resume(returning: code)
             }
         }
         return try result.get()
@@ -66,6 +63,7 @@ struct BackupStream {
     private let input: CInt
     private let name: String
     private let copy: CInt
+    private var byteCount: UInt64 = 0
 
     /// Returns what `input` provides, which is called `name` in errors. Stops reading at the first
     /// byte that cannot belong to a backup, so that other data does not fill the disk.
@@ -77,40 +75,33 @@ struct BackupStream {
         guard copy >= 0 else { throw temporaryFailure(errno) }
         defer { close(copy) }
         unlink(template)
-        let count = try BackupStream(input: input, name: name, copy: copy).copyBackup()
-        return try ReadableFile(duplicating: copy, named: name, from: 0, count: count)
+        var stream = BackupStream(input: input, name: name, copy: copy)
+        try stream.copyBackup()
+        return try ReadableFile(duplicating: copy, named: name, from: 0, count: stream.byteCount)
     }
 
-    /// Returns the number of bytes that it copied.
-    private func copyBackup() throws(LogStoreError) -> UInt64 {
+    private mutating func copyBackup() throws(LogStoreError) {
         let start = try copyNext(BackupFormat.headerBytes)
-        var count = UInt64(start.count)
-        guard let header = try? BackupFormat.header(start) else { return count }
+        guard let header = try? BackupFormat.header(start) else { return }
         if header.settings != nil {
             let head = try copyNext(BackupFrame.headBytes)
-            count += UInt64(
-                try head.count + copyNext((try? BackupFrame.length(after: head)) ?? 0).count
-            )
+            _ = try copyNext((try? BackupFrame.length(after: head)) ?? 0)
         }
         for _ in 0..<header.groupCount {
             let fields = try copyNext(BackupFormat.partBytes)
-            count += UInt64(fields.count)
-            guard var remaining = try? BackupFormat.part(fields).byteCount else { return count }
+            guard var remaining = try? BackupFormat.part(fields).byteCount else { return }
             while remaining > 0 {
-                let copied = UInt64(
-                    try copyNext(Int(min(remaining, UInt64(Self.chunkBytes)))).count
-                )
-                guard copied > 0 else { return count }
-                count += copied
-                remaining -= copied
+                let copied = try copyNext(Int(min(remaining, UInt64(Self.chunkBytes))))
+                guard !copied.isEmpty else { return }
+                remaining -= UInt64(copied.count)
             }
         }
         // The input must end here.
-        return count + UInt64(try copyNext(1).count)
+        _ = try copyNext(1)
     }
 
     /// Copies and returns `count` bytes, or fewer if the input ends first.
-    private func copyNext(_ count: Int) throws(LogStoreError) -> [UInt8] {
+    private mutating func copyNext(_ count: Int) throws(LogStoreError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         var filled = 0
         while filled < count {
@@ -131,6 +122,7 @@ struct BackupStream {
         bytes.removeLast(count - filled)
         let code = writeAll(bytes[...], to: copy)
         guard code == 0 else { throw Self.temporaryFailure(code) }
+        byteCount += UInt64(filled)
         return bytes
     }
 

@@ -25,7 +25,6 @@ import Glibc
 
 struct DataDirectory {
     let path: String
-    /// The identity stored in the directory.
     let identity: Identity
     private let lock: CInt
 
@@ -90,7 +89,6 @@ struct DataDirectory {
 
     // MARK: The identity
 
-    /// Reads the identity stored in a directory.
     static func identity(in path: String) throws(LogStoreError) -> Identity {
         guard let identity = try identityIfPresent(in: path) else {
             throw .damage(.missingFile(path + identityName))

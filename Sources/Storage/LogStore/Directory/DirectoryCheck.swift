@@ -43,7 +43,6 @@ package struct DirectoryReport: Sendable {
     /// The number of valid snapshots, and their size.
     package var snapshots = 0
     package var snapshotBytes: UInt64 = 0
-    /// The number of groups without a usable snapshot.
     package var groupsWithoutSnapshot = 0
     /// The keys with which rows and snapshots are sealed. `nil`: unencrypted.
     package var keys: Set<KeyID?> = []
@@ -83,7 +82,9 @@ package struct DirectoryCheck {
     }
 
     private mutating func run() throws(LogStoreError) {
-        guard let identity = try readIdentity() else { return }
+        let stored = try recordingDamage(.refused) { try DataDirectory.identity(in: $0.path) }
+        guard let identity = stored else { return }
+        try identity.requireSupportedFormat(path)
         try readVotes(identity)
         report.node = identity.node
         report.groupCount = identity.groupCount
@@ -153,14 +154,6 @@ package struct DirectoryCheck {
             addFinding(damage, consequence)
             return nil
         }
-    }
-
-    private mutating func readIdentity() throws(LogStoreError) -> Identity? {
-        let path = path
-        let identity = try recordingDamage(.refused) { _ in try DataDirectory.identity(in: path) }
-        guard let identity else { return nil }
-        try identity.requireSupportedFormat(path)
-        return identity
     }
 
     // MARK: The journal

@@ -61,8 +61,7 @@ package enum DurableFile {
     }
 
     private static func failure(_ call: String, code: CInt = errno) -> LogStoreError {
-        if code == ENOSPC || code == EDQUOT { return .noSpace(call: call) }
-        return .io(call: call, reason: String(cString: strerror(code)))
+        code == ENOSPC || code == EDQUOT ? .noSpace(call: call) : .systemError(call, code: code)
     }
 
     /// Makes the names in the directory of `path` durable, after files were renamed.

@@ -33,9 +33,7 @@ package enum MappedFile {
         guard file >= 0 else { throw .systemError("open of \(path)") }
         defer { close(file) }
         let code = posix_fallocate(file, 0, off_t(bytes))
-        guard code == 0 else {
-            throw .io(call: "fallocate of \(path)", reason: String(cString: strerror(code)))
-        }
+        guard code == 0 else { throw .systemError("fallocate of \(path)", code: code) }
         let start = mmap(nil, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0)
         guard start != MAP_FAILED else { throw .systemError("mmap of \(path)") }
         protectedStart.store(UInt(bitPattern: start), ordering: .sequentiallyConsistent)

@@ -174,31 +174,21 @@ struct VoteFile {
 
     /// Reads both copies, and returns the newest that is complete and readable.
     private static func newest(in file: CInt, _ groupCount: Int) throws(LogStoreError) -> Contents {
-        let copies = (0..<2).compactMap { read(file, groupCount, copy: $0) }
+        let copies = (0..<2).compactMap { try? read(file, groupCount, copy: $0) }
         guard let newest = copies.max(by: { $0.writes < $1.writes }) else {
             throw .damage(.votes)
         }
         return newest
     }
 
-    private static func read(
-        _ file: CInt,
-        _ groupCount: Int,
-        copy: Int
-    ) -> Contents? {
-        let size = byteCount(groupCount)
-        var bytes = [UInt8](repeating: 0, count: size)
+    private static func read(_ file: CInt, _ groupCount: Int, copy: Int) throws(DecodeError)
+        -> Contents
+    {
+        var bytes = [UInt8](repeating: 0, count: byteCount(groupCount))
         let count = bytes.withUnsafeMutableBytes {
             pread(file, $0.baseAddress, $0.count, off_t(offset(ofCopy: copy, groupCount)))
         }
-        guard count == size else { return nil }
-        return try? decode(bytes, groupCount)
-    }
-
-    private static func decode(
-        _ bytes: [UInt8],
-        _ groupCount: Int
-    ) throws(DecodeError) -> Contents {
+        guard count == bytes.count else { throw .truncated }
         var reader = try ByteReader(checked: bytes[...])
         let writes = try reader.readUInt64()
         guard try reader.readUInt32() == UInt32(clamping: groupCount) else {
@@ -210,9 +200,7 @@ struct VoteFile {
             record.term = Term(try reader.readUInt64())
             let vote = try reader.readUInt64()
             record.vote = vote == 0 ? nil : NodeID(vote)
-            let flag = try reader.readUInt8()
-            guard flag <= 1 else { throw .unknownTag(flag) }
-            record.isRepairing = flag == 1
+            record.isRepairing = try reader.readFlag()
             records.append(record)
         }
         return (writes, records)

@@ -32,7 +32,6 @@ struct ChainHash {
     private var v2: UInt64
     private var v3: UInt64
 
-    /// Returns the chain value of `bytes`.
     static func value(of bytes: [UInt8]) -> ChainValue { value(of: bytes[...]) }
 
     static func value(of bytes: ArraySlice<UInt8>) -> ChainValue {

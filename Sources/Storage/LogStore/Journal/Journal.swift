@@ -15,7 +15,7 @@ import FoundationEssentials
 import Glibc
 
 struct Journal {
-    private let database: Database
+    let database: Database
 
     /// The pages written to the write-ahead log since the last checkpoint; valid after the first
     /// commit.
@@ -203,7 +203,6 @@ struct Journal {
         }
     }
 
-    /// Moves the start of the journal to after `mark`.
     func move(startTo mark: ChainMark) throws {
         try database.execute(
             "INSERT OR REPLACE INTO start (id, sequence, high, low) VALUES (1, ?, ?, ?)",
@@ -264,6 +263,4 @@ struct Journal {
         try database.close()
     }
 
-    /// Makes every later write fail, like a failed disk. For tests.
-    func failFromNowOn() throws { try database.executeScript("PRAGMA query_only = 1") }
 }

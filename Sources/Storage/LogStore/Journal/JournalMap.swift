@@ -160,9 +160,10 @@ struct JournalMap {
 
     /// Returns each group that needs a row, with its oldest needed row, oldest first.
     func groupsByOldestRow() -> [(group: GroupID, row: UInt64)] {
-        var found: [(group: GroupID, row: UInt64)] = []
-        for (groupIndex, group) in groups.enumerated() {
-            if let row = group.oldestRow { found.append((GroupID(UInt16(groupIndex)), row)) }
+        let found: [(group: GroupID, row: UInt64)] = groups.enumerated().compactMap {
+            index,
+            group in
+            group.oldestRow.map { (GroupID(UInt16(index)), $0) }
         }
         return found.sorted { ($0.row, $0.group) < ($1.row, $1.group) }
     }

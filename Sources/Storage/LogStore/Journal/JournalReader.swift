@@ -5,7 +5,6 @@
 // It must never accept a journal that ends before the durable row, or that has a different row with
 // that sequence number.
 
-import RaftCore
 import Sealing
 
 struct JournalReader {
@@ -63,7 +62,6 @@ struct JournalReader {
         }
     }
 
-    /// A row that was read.
     struct DecodedRow {
         var sequence: UInt64
         var parts: [RowPart]
@@ -78,8 +76,13 @@ struct JournalReader {
         progress: ((_ rows: Int, _ of: Int) -> Void)?,
         _ body: (DecodedRow) -> Void
     ) throws {
+        var count = 0
         do {
-            try readAll(progress: progress, body)
+            try journal.forEachRow(after: start) { sequence, blob, total in
+                body(try replay(blob, sequence: sequence))
+                count += 1
+                if count.isMultiple(of: Limits.progressRows) { progress?(count, total) }
+            }
         } catch LogStoreError.missingKey(let key, let name) {
             // If the disk lost the latest transactions, old rows may reappear, sealed with a key
             // that has since been retired. Report that as damage.
@@ -97,24 +100,16 @@ struct JournalReader {
         .damage(.shorterThanDurable(last: end, durable: durable.sequence))
     }
 
-    private mutating func readAll(
-        progress: ((_ rows: Int, _ of: Int) -> Void)?,
-        _ body: (DecodedRow) -> Void
-    ) throws {
-        var count = 0
-        try journal.forEachRow(after: start) { sequence, blob, total in
-            guard let sequence else {
-                throw LogStoreError.damage(.missingRow(sequence: recovery.last.sequence + 1))
-            }
-            let (row, key) = try RowSeal.open(blob, sequence: sequence, keys)
-            let parts = try recovery.replay(row, sequence: sequence)
-            guard sequence != durable.sequence || recovery.last.chain == durable.chain else {
-                throw LogStoreError.damage(.otherHistory(sequence: sequence))
-            }
-            body(DecodedRow(sequence: sequence, parts: parts, bytes: blob.count, key: key))
-            count += 1
-            if count.isMultiple(of: Limits.progressRows) { progress?(count, total) }
+    private mutating func replay(_ blob: [UInt8], sequence: UInt64?) throws(LogStoreError)
+        -> DecodedRow
+    {
+        guard let sequence else { throw .damage(.missingRow(sequence: last.sequence + 1)) }
+        let (row, key) = try RowSeal.open(blob, sequence: sequence, keys)
+        let parts = try recovery.replay(row, sequence: sequence)
+        guard sequence != durable.sequence || last.chain == durable.chain else {
+            throw .damage(.otherHistory(sequence: sequence))
         }
+        return DecodedRow(sequence: sequence, parts: parts, bytes: blob.count, key: key)
     }
 
     /// Returns each group as it is after the last row.

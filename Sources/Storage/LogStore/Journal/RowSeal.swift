@@ -63,12 +63,10 @@ enum RowSeal {
             )
             return (row, head.key)
         } catch {
-            switch error {
-            case .missingKey(let key):
-                throw .missingKey(key, of: "row \(sequence) of the log")
-            case .notAuthentic:
+            guard case .missingKey(let key) = error else {
                 throw .damage(.row(sequence: sequence, .checksumMismatch))
             }
+            throw .missingKey(key, of: "row \(sequence) of the log")
         }
     }
 }

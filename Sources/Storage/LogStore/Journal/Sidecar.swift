@@ -91,9 +91,9 @@ struct Sidecar {
 }
 
 extension LogStoreError {
-    /// Creates an error from `errno` for a failed system call.
-    package static func systemError(_ call: String) -> LogStoreError {
-        .io(call: call, reason: String(cString: strerror(errno)))
+    /// Creates an error for a failed system call.
+    package static func systemError(_ call: String, code: Int32 = errno) -> LogStoreError {
+        .io(call: call, reason: String(cString: strerror(code)))
     }
 
     /// Creates an error from `errno` for a file that must exist.

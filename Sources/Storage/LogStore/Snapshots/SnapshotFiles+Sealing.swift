@@ -1,6 +1,5 @@
 // Finds snapshots that are not sealed (encrypted) with the current key, and rewrites them with it.
 
-import Bytes
 package import Sealing
 
 extension SnapshotFiles {

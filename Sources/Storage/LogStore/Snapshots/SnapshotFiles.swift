@@ -13,7 +13,6 @@ import Glibc
 package import RaftCore
 import Sealing
 
-/// The directory with the snapshots.
 package struct SnapshotFiles: Sendable {
     private let directory: String
     private let cluster: ClusterID
@@ -50,7 +49,7 @@ package struct SnapshotFiles: Sendable {
         of group: GroupID,
         at mark: SnapshotMark
     ) throws(LogStoreError) -> SnapshotWriter {
-        try SnapshotWriter(self, header(group, mark))
+        try SnapshotWriter(self, SnapshotHeader(cluster: cluster, group: group, mark: mark))
     }
 
     /// Starts receiving a snapshot from another node.
@@ -58,7 +57,7 @@ package struct SnapshotFiles: Sendable {
         of group: GroupID,
         at mark: SnapshotMark
     ) throws(LogStoreError) -> SnapshotReceiver {
-        try SnapshotReceiver(self, header(group, mark))
+        try SnapshotReceiver(self, SnapshotHeader(cluster: cluster, group: group, mark: mark))
     }
 
     /// Opens a snapshot; `nil` if none exists at that position.
@@ -186,21 +185,16 @@ package struct SnapshotFiles: Sendable {
 
     /// Commits a complete file as a group's snapshot, and removes the snapshots that it supersedes.
     /// `level` is the group's cluster level.
-    func commit(
-        _ file: UnfinishedFile,
-        as name: SnapshotName,
-        level: ClusterLevel
-    ) throws(LogStoreError) {
+    func commit(_ file: UnfinishedFile, _ header: SnapshotHeader, level: ClusterLevel)
+        throws(LogStoreError)
+    {
+        let name = SnapshotName(group: header.group, position: header.mark.position)
         try raiseFormat(to: level)
         try file.commit(as: name.text)
         stored.record(name)
         for old in try names(of: name.group).dropFirst(Limits.snapshotsKept) {
             try removeFile(path(old))
         }
-    }
-
-    private func header(_ group: GroupID, _ mark: SnapshotMark) -> SnapshotHeader {
-        SnapshotHeader(cluster: cluster, group: group, mark: mark)
     }
 
     func path(_ name: SnapshotName) -> String { directory + "/" + name.text }
@@ -238,15 +232,11 @@ package struct SkippedSnapshot: Hashable, Sendable {
         switch error {
         case .damage(let damage): "\(damage)"
         case .io(let call, let reason): "\(call) failed: \(reason)."
-        case .otherCluster, .otherNode, .otherGroupCount, .unknownFormat, .inUse, .setting,
-            .missingKey, .noSpace, .noSpaceToSeal, .namesNotDurable, .entryTooLarge,
-            .invalidSnapshot, .unfinishedRestore, .closed:
-            "\(error)"
+        default: "\(error)"
         }
     }
 }
 
-/// The name of a snapshot's file.
 struct SnapshotName: Hashable {
     var group: GroupID
     var position: LogPosition
@@ -264,11 +254,17 @@ struct SnapshotName: Hashable {
         return parts.joined(separator: "-") + Self.suffix
     }
 
-    init(group: GroupID, position: LogPosition) {
-        self.group = group
-        self.position = position
+    func isNewer(than other: SnapshotName) -> Bool {
+        (position.index, position.term) > (other.position.index, other.position.term)
     }
 
+    private static func decimal(_ value: UInt64, digits: Int) -> String {
+        let text = String(value)
+        return String(repeating: "0", count: max(0, digits - text.count)) + text
+    }
+}
+
+extension SnapshotName {
     /// Returns `nil` if `text` is not the name of a snapshot.
     init?(_ text: String) {
         guard text.hasSuffix(Self.suffix) else { return nil }
@@ -279,14 +275,5 @@ struct SnapshotName: Hashable {
         self.group = GroupID(group)
         position = LogPosition(term: Term(term), index: LogIndex(index))
         guard self.text == text else { return nil }
-    }
-
-    func isNewer(than other: SnapshotName) -> Bool {
-        (position.index, position.term) > (other.position.index, other.position.term)
-    }
-
-    private static func decimal(_ value: UInt64, digits: Int) -> String {
-        let text = String(value)
-        return String(repeating: "0", count: max(0, digits - text.count)) + text
     }
 }

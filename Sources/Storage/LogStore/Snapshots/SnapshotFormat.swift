@@ -188,6 +188,14 @@ enum SnapshotFormat {
         else { throw .invalid("position of a snapshot") }
     }
 
+    /// Reads and validates the position of a snapshot.
+    static func readPosition(_ reader: inout ByteReader) throws(DecodeError) -> LogPosition {
+        let term = Term(try reader.readUInt64())
+        let position = LogPosition(term: term, index: LogIndex(try reader.readUInt64()))
+        try check(position)
+        return position
+    }
+
     /// Decodes a complete header, whose fixed part has passed `headerRestBytes`.
     static func header(
         _ bytes: [UInt8]
@@ -198,15 +206,12 @@ enum SnapshotFormat {
         let isSealed = try reader.readUInt8() == sealedVersion
         let cluster = ClusterID(high: try reader.readUInt64(), low: try reader.readUInt64())
         let group = GroupID(try reader.readUInt16())
-        let term = Term(try reader.readUInt64())
-        let index = LogIndex(try reader.readUInt64())
+        let position = try readPosition(&reader)
         let membershipBytes = Int(try reader.readUInt16())
-        try check(LogPosition(term: term, index: index))
         guard let membership = Membership(encoded: try reader.readBytes(count: membershipBytes))
         else { throw .invalid("membership of a snapshot") }
         let sealedHead = isSealed ? try SealedHead(from: &reader) : nil
         try reader.expectEnd()
-        let position = LogPosition(term: term, index: index)
         let mark = SnapshotMark(position: position, membership: membership)
         return (SnapshotHeader(cluster: cluster, group: group, mark: mark), sealedHead)
     }

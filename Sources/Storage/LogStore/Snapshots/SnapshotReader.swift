@@ -7,8 +7,8 @@ package import Sealing
 /// An open snapshot. It stays readable after the store has removed it, and occupies disk space
 /// until the reader is released.
 package final class SnapshotReader: Sendable {
-    package let group: GroupID
-    package let mark: SnapshotMark
+    package var group: GroupID { header.group }
+    package var mark: SnapshotMark { header.mark }
     let file: ReadableFile
     private let header: SnapshotHeader
     private let keys: SealingKeys
@@ -35,8 +35,6 @@ package final class SnapshotReader: Sendable {
         } catch {
             throw error.damage(of: file)
         }
-        group = header.group
-        mark = header.mark
         guard header.cluster == cluster, group == name.group, mark.position == name.position else {
             throw ScanFailure.otherSnapshot.damage(of: file)
         }
@@ -47,7 +45,6 @@ package final class SnapshotReader: Sendable {
         ScanFailure.invalid(error).damage(of: file)
     }
 
-    /// The size of the file.
     package var byteCount: UInt64 { file.byteCount }
 
     /// Returns at most `bytesMax` bytes of the file from `offset` on; `gone` if `offset` is past
@@ -65,12 +62,8 @@ package final class SnapshotReader: Sendable {
     /// Checks the authentication tag at the end of a sealed file. No checksum covers that tag, so a
     /// recipient without the key, such as a backup, cannot detect damage there.
     package func checkEnd() throws(LogStoreError) {
-        do {
-            var scanner = try SnapshotScanner(file, keys)
-            try scanner.checkEnd()
-        } catch {
-            throw error.damage(of: file)
-        }
+        var scanner = try scanner()
+        do { try scanner.checkEnd() } catch { throw error.damage(of: file) }
     }
 
     /// Returns the maximum size that this unencrypted file would have if it were sealed, computed
@@ -87,7 +80,7 @@ package final class SnapshotReader: Sendable {
         do {
             return try SnapshotFormat.sealedByteCountMax(SnapshotFormat.decodeTrailer(trailer))
         } catch {
-            throw ScanFailure.invalid(error).damage(of: file)
+            throw invalid(error)
         }
     }
 

@@ -35,7 +35,6 @@ package final class SnapshotReceiver {
     }
 
     package var mark: SnapshotMark { header.mark }
-    /// The offset of the next chunk.
     package var nextOffset: UInt64 { file.byteCount }
 
     /// Adds the chunk at `offset`. Throws `LogStoreError.invalidSnapshot` if it is not the next
@@ -100,7 +99,6 @@ package final class SnapshotReceiver {
     package func commit(level: ClusterLevel = .first) throws(LogStoreError) {
         precondition(state == .verified)
         state = .committed
-        let name = SnapshotName(group: header.group, position: header.mark.position)
-        try files.commit(file, as: name, level: level)
+        try files.commit(file, header, level: level)
     }
 }

@@ -83,12 +83,10 @@ struct SnapshotScanner {
         guard let sealedHead, let keys, seal == nil else { return }
         do {
             let context = try keys.resume(sealedHead, purpose: SnapshotSeal.purpose)
-            seal = SnapshotSeal(context, header: headerBytes)
+            seal = SnapshotSeal(context: context, header: headerBytes)
         } catch {
-            switch error {
-            case .missingKey(let key): throw .missingKey(key)
-            case .notAuthentic: throw .invalid(.checksumMismatch)
-            }
+            guard case .missingKey(let key) = error else { throw .invalid(.checksumMismatch) }
+            throw .missingKey(key)
         }
     }
 

@@ -10,14 +10,9 @@ struct SnapshotSeal {
     /// No section has this number.
     private static let trailerNumber = UInt64.max
 
-    private let context: SealingContext
+    let context: SealingContext
     /// The encoded header of the file.
-    private let header: [UInt8]
-
-    init(_ context: SealingContext, header: [UInt8]) {
-        self.context = context
-        self.header = header
-    }
+    let header: [UInt8]
 
     func encrypt(_ section: ArraySlice<UInt8>, number: UInt64, into writer: inout ByteWriter) {
         header.withUnsafeBytes {
@@ -46,11 +41,8 @@ struct SnapshotSeal {
         of trailer: [UInt8]
     ) throws(DecodeError) {
         do {
-            _ = try context.open(
-                tag,
-                number: Self.trailerNumber,
-                associated: (header + trailer)[...]
-            )
+            let associated = (header + trailer)[...]
+            _ = try context.open(tag, number: Self.trailerNumber, associated: associated)
         } catch {
             throw .checksumMismatch
         }

@@ -18,7 +18,6 @@ package struct SnapshotStreams {
     /// The number of open snapshots.
     package var count: Int { readers.count }
 
-    /// Reads the chunk that `fetch` requests.
     package mutating func read(_ fetch: SnapshotFetch) throws(LogStoreError) -> FetchedChunk {
         let openReader = readers.first { $0.follower == fetch.follower }?.reader
         if let openReader, openReader.mark.position == fetch.mark.position {

@@ -23,7 +23,7 @@ package final class SnapshotWriter {
         let sealing = files.keys.begin(purpose: SnapshotSeal.purpose)
         let bytes = SnapshotFormat.encode(header, sealing?.head)
         key = sealing?.head.key
-        seal = sealing.map { SnapshotSeal($0.context, header: bytes) }
+        seal = sealing.map { SnapshotSeal(context: $0.context, header: bytes) }
         totals = SnapshotFormat.Totals(chain: ChainHash.value(of: bytes))
         try file.append(bytes[...])
     }
@@ -54,7 +54,6 @@ package final class SnapshotWriter {
         let trailer = SnapshotFormat.encode(totals)
         try file.append(trailer[...])
         if let seal { try file.append(seal.tag(of: trailer)[...]) }
-        let name = SnapshotName(group: header.group, position: header.mark.position)
-        try files.commit(file, as: name, level: level)
+        try files.commit(file, header, level: level)
     }
 }

@@ -29,6 +29,8 @@ package final class ApplyRecord: @unchecked Sendable {
         var index: UInt64
         /// `idle`, `beforeCommands`, or `firstCommand` plus the command's offset.
         var step: UInt64
+
+        var entry: LogPosition { LogPosition(term: Term(term), index: LogIndex(index)) }
     }
 
     private struct Slot {
@@ -90,8 +92,7 @@ package final class ApplyRecord: @unchecked Sendable {
     /// Returns the entry of the latest death, unless it has been applied since.
     package func suspectedEntry(of group: GroupID) -> LogPosition? {
         let slot = slot(of: group).pointee
-        guard slot.deathCount > 0 else { return nil }
-        return LogPosition(term: Term(slot.lastDeath.term), index: LogIndex(slot.lastDeath.index))
+        return slot.deathCount > 0 ? slot.lastDeath.entry : nil
     }
 
     /// Returns the entry at which the process has died at least twice. One death says nothing: a
@@ -102,7 +103,7 @@ package final class ApplyRecord: @unchecked Sendable {
         let place = slot.lastDeath
         return Deaths(
             count: slot.deathCount,
-            entry: LogPosition(term: Term(place.term), index: LogIndex(place.index)),
+            entry: place.entry,
             offset: place.step < Place.firstCommand
                 ? nil : Int(clamping: place.step - Place.firstCommand)
         )

@@ -222,7 +222,7 @@ package final class DiskSpace: Sendable {
             reportOnce(
                 .ballastNotRemoved,
                 "the ballast cannot be removed: remove it by hand",
-                lastError
+                String(cString: strerror(errno))
             )
             return false
         }
@@ -232,26 +232,18 @@ package final class DiskSpace: Sendable {
 
     private func makeBallast() {
         let file = open(ballastPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else { return reportCreationFailure(lastError) }
-        defer { close(file) }
         // The configuration keeps this far below the maximum of `off_t`.
-        let code = posix_fallocate(file, 0, off_t(thresholds.ballast))
-        guard code == 0 else {
-            unlink(ballastPath)
-            return reportCreationFailure(String(cString: strerror(code)))
-        }
-        state.withLockedValue { $0.hasBallast = true }
-    }
-
-    private func reportCreationFailure(_ reason: String) {
+        let code = file < 0 ? errno : posix_fallocate(file, 0, off_t(thresholds.ballast))
+        defer { if file >= 0 { close(file) } }
+        guard code != 0 else { return state.withLockedValue { $0.hasBallast = true } }
+        if file >= 0 { unlink(ballastPath) }
         reportOnce(
             .ballastNotCreated,
             "cannot create the ballast: on a full disk, this node cannot free any space",
-            reason
+            String(cString: strerror(code))
         )
     }
 
-    private var lastError: String { String(cString: strerror(errno)) }
 }
 
 /// Returns how many bytes this process can still write below `directory`, or the error of

@@ -83,8 +83,7 @@ package final class DiskThread: @unchecked Sendable {
     package func submit(_ batches: [DiskBatch]) {
         let mustStart = state.withLockedValue { state in
             state.waiting += batches
-            defer { state.isRunning = true }
-            return !state.isRunning
+            return !exchange(&state.isRunning, with: true)
         }
         if mustStart { pool.submit { _ in self.work() } }
     }
@@ -128,12 +127,9 @@ package final class DiskThread: @unchecked Sendable {
     }
 
     /// The thread's next unit of work.
-    private struct Work {
-        var batches: [DiskBatch]
-        var bytes: Int
-        var shouldClean: Bool
-        var startsScrub: Bool
-    }
+    private typealias Work = (
+        batches: [DiskBatch], bytes: Int, shouldClean: Bool, startsScrub: Bool
+    )
 
     /// Writes and cleans until no work is left, the disk is full, or the store is closed.
     private func work() {
@@ -185,12 +181,7 @@ package final class DiskThread: @unchecked Sendable {
             state.needsCleaning = !batches.isEmpty || !shouldClean
             let startsScrub = state.needsScrub && state.waiting.isEmpty
             if startsScrub { (state.needsScrub, state.isScrubbing) = (false, true) }
-            return Work(
-                batches: batches,
-                bytes: bytes,
-                shouldClean: shouldClean,
-                startsScrub: startsScrub
-            )
+            return (batches, bytes, shouldClean, startsScrub)
         }
     }
 
@@ -228,8 +219,7 @@ package final class DiskThread: @unchecked Sendable {
             return true
         }.count
         guard count < waiting.count else {
-            defer { waiting = [] }
-            return (waiting, bytes)
+            return (exchange(&waiting, with: []), bytes)
         }
         defer { waiting.removeFirst(count) }
         return (Array(waiting[..<count]), bytes)

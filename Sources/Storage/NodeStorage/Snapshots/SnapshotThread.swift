@@ -17,7 +17,6 @@ import Glibc
 package import LogStore
 package import Logging
 import NIOConcurrencyHelpers
-import NIOCore
 import NIOPosix
 import NodeBasics
 import NodeData
@@ -28,7 +27,6 @@ package import Synchronization
 
 /// Confinement: mutable state outside the lock is accessed only on the pool's single thread.
 package final class SnapshotThread: @unchecked Sendable {
-    /// A snapshot that is being written.
     private struct ActiveWrite {
         var job: WriteJob
         var writer: SnapshotWriter
@@ -101,12 +99,8 @@ package final class SnapshotThread: @unchecked Sendable {
 
     /// Stores the snapshot of a group's replica; reports `snapshotStored` or `snapshotAbandoned`.
     package func store(_ capture: SnapshotCapture, of group: GroupID, for reactor: any GroupOwner) {
-        let job = WriteJob(
-            group: group,
-            capture: capture,
-            reactor: reactor,
-            bytes: capture.machine.snapshotBytes
-        )
+        let bytes = capture.machine.snapshotBytes
+        let job = WriteJob(group: group, capture: capture, reactor: reactor, bytes: bytes)
         enqueue { $0.writes.append(job) }
     }
 
@@ -129,11 +123,8 @@ package final class SnapshotThread: @unchecked Sendable {
     ) {
         perform {
             do throws(LogStoreError) {
-                completion(
-                    .success(
-                        try self.backups.read(request, from: self.files, at: MonotonicClock.now())
-                    )
-                )
+                let now = MonotonicClock.now()
+                completion(.success(try self.backups.read(request, from: self.files, at: now)))
             } catch {
                 self.space.faults.record(.unreadable)
                 self.logger.error(
@@ -260,11 +251,8 @@ package final class SnapshotThread: @unchecked Sendable {
         guard space.level != .exhausted else { return abandon(job, Self.diskFull) }
         do {
             let writer = try files.writer(of: job.group, at: job.capture.mark)
-            activeWrite = ActiveWrite(
-                job: job,
-                writer: writer,
-                encoder: SnapshotEncoder(job.capture.machine)
-            )
+            let encoder = SnapshotEncoder(job.capture.machine)
+            activeWrite = ActiveWrite(job: job, writer: writer, encoder: encoder)
         } catch {
             abandonOrExit(job, error)
         }
@@ -309,16 +297,13 @@ package final class SnapshotThread: @unchecked Sendable {
         }
         // The snapshot may have been written with a key that was replaced meanwhile.
         mayNeedResealing = true
-        let job = current.job
-        upkeep.stored(job.capture.mark.position.index, of: job.group)
+        let (group, mark) = (current.job.group, current.job.capture.mark)
+        upkeep.stored(mark.position.index, of: group)
         logger.debug(
             "snapshot stored",
-            metadata: [
-                "group": "\(job.group.rawValue)",
-                "entry": "\(job.capture.mark.position.index.rawValue)",
-            ]
+            metadata: ["group": "\(group.rawValue)", "entry": "\(mark.position.index.rawValue)"]
         )
-        job.reactor.snapshotStored(job.capture.mark, of: job.group)
+        current.job.reactor.snapshotStored(mark, of: group)
     }
 
     /// The reason given when no snapshot is stored because the remaining space is reserved for the
@@ -350,17 +335,18 @@ package final class SnapshotThread: @unchecked Sendable {
     /// Ends stalled transfers, outgoing and incoming, and starts resealing if a snapshot needs it.
     /// Calls `replace` for each group that must store a snapshot. Called regularly.
     package func sweep(replace: @escaping @Sendable (GroupID) -> Void) {
-        perform {
-            for group in self.upkeep.check()
-            where self.space.level == .ample && !self.isWriting(group) {
+        perform { [self] in
+            for group in upkeep.check() where space.level == .ample && !isWriting(group) {
                 replace(group)
             }
-            self.sender.closeStalledStreams(at: MonotonicClock.now())
-            self.abandonStalledReceives(at: MonotonicClock.now())
-            self.backups.closeStalled(at: MonotonicClock.now())
+            let (now, previousKeys) = (MonotonicClock.now(), intake.keys)
+            sender.closeStalledStreams(at: now)
+            backups.closeStalled(at: now)
+            intake.abandonStalled(at: now)
+            if intake.keys != previousKeys { publishKeysInUse() }
             // Files that failed may succeed by now.
-            self.failedFiles = []
-            if self.mayNeedResealing, self.resealing == nil { self.resealNext() }
+            failedFiles = []
+            if mayNeedResealing, resealing == nil { resealNext() }
         }
     }
 
@@ -514,9 +500,4 @@ package final class SnapshotThread: @unchecked Sendable {
         }
     }
 
-    private func abandonStalledReceives(at now: Instant) {
-        let previousKeys = intake.keys
-        intake.abandonStalled(at: now)
-        if intake.keys != previousKeys { publishKeysInUse() }
-    }
 }
