@@ -6,7 +6,6 @@
 
 import HoldfastWire
 import NIOCore
-import StateMachine
 
 enum Limits {
     // MARK: Turns

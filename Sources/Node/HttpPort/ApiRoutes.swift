@@ -6,12 +6,10 @@
 // browsers always add `Origin`, and a request with that header is refused.
 
 import ClusterConfig
-import ClusterStatus
 import Commands
 import HoldfastWire
 import Keyspace
 import NIOCore
-import NodeBasics
 import Secrets
 import SessionAPI
 
@@ -185,19 +183,17 @@ extension Problem {
             case .serviceUnavailable: .unavailable
             default: .malformedRequest
             }
-        self.init(code, String(String(buffer: refusal.body).dropLast()))
+        self.init(code, refusal.line)
     }
 }
 
 extension HttpReply {
-    init(json: [UInt8], type: String = "application/json") {
-        self.init(type: type, body: ByteBuffer(bytes: json))
-    }
+    init(json: [UInt8]) { self.init(bytes: json, type: "application/json") }
 
     init(_ problem: Problem, at path: String) {
         let isOAuth = OAuthEndpoint(rawValue: path) != nil
         self.init(
-            json: problem.body(isOAuth: isOAuth),
+            bytes: problem.body(isOAuth: isOAuth),
             type: isOAuth ? "application/json" : "application/problem+json"
         )
         status = HttpStatus(rawValue: problem.code.status) ?? .badRequest

@@ -1,11 +1,12 @@
 // The files of the dashboard. They are embedded in the executable, so that every node can serve
 // them, whatever else fails.
 
-import NIOCore
-
 enum Dashboard {
     static let page: HttpReply = {
-        var reply = HttpReply(PackageResources.dashboard_html, type: "text/html; charset=utf-8")
+        var reply = HttpReply(
+            bytes: PackageResources.dashboard_html,
+            type: "text/html; charset=utf-8"
+        )
         // Loads nothing from other origins, and cannot be put into a frame of another page.
         let policy =
             "default-src 'none'; script-src 'self'; connect-src 'self'; "
@@ -18,7 +19,7 @@ enum Dashboard {
     /// The scripts as one file. `elements.js` turns on strict mode, so it comes first;
     /// `dashboard.js` starts the page, so it comes last.
     static let script = HttpReply(
-        Array(
+        bytes: Array(
             [
                 PackageResources.elements_js, PackageResources.formats_js,
                 PackageResources.requests_js, PackageResources.rates_js, PackageResources.zones_js,
@@ -31,12 +32,8 @@ enum Dashboard {
         ),
         type: "text/javascript; charset=utf-8"
     )
-    static let style = HttpReply(PackageResources.dashboard_css, type: "text/css; charset=utf-8")
-}
-
-extension HttpReply {
-    fileprivate init(_ bytes: [UInt8], type: String) {
-        self.type = type
-        body = ByteBuffer(bytes: bytes)
-    }
+    static let style = HttpReply(
+        bytes: PackageResources.dashboard_css,
+        type: "text/css; charset=utf-8"
+    )
 }

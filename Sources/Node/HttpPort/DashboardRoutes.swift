@@ -1,4 +1,9 @@
 // Answers the HTTP requests of the dashboard, of monitors and of health checks.
+//
+// - `/livez` fails only if an event loop is stuck. A node that waits for other nodes counts as
+//   alive, because a restart would not help.
+// - `/readyz` fails, with the reason, while this node would not serve clients.
+// - `/auth/ready` fails while a proxy should ask another node about sessions.
 
 import Bytes
 import ClusterStatus
@@ -44,11 +49,9 @@ enum Page: String, CaseIterable {
 }
 
 struct DashboardRoutes {
-    private static let notFound = HttpReply(.notFound, "no such page\n")
+    private static let notFound = HttpReply(.notFound, "no such page")
 
-    private let server: HttpServer
-
-    init(_ server: HttpServer) { self.server = server }
+    let server: HttpServer
 
     func reply(to request: HttpRequest) async -> HttpReply {
         guard let page = Page(rawValue: request.path) else { return Self.notFound }
@@ -60,17 +63,18 @@ struct DashboardRoutes {
         if page.hasBody,
             request.headers["X-Holdfast"].first?.elementsEqual("dashboard".utf8) != true
         {
-            return HttpReply(.forbidden, "the header 'X-Holdfast: dashboard' is missing\n")
+            return HttpReply(.forbidden, "the header 'X-Holdfast: dashboard' is missing")
         }
         guard let observed = server.node else {
             return page == .metrics
                 ? HttpReply(MetricsOutput.starting, type: MetricsOutput.type)
-                : HttpReply(.serviceUnavailable, "starting: the node reads its data\n")
+                : HttpReply(.serviceUnavailable, "starting: the node reads its data")
         }
         guard let body = page.hasBody ? String(validating: request.body, as: UTF8.self) : "" else {
-            return HttpReply(.badRequest, "the body is not UTF-8\n")
+            return HttpReply(.badRequest, "the body is not UTF-8")
         }
-        let before = request.parameters("before").first.map { String(decoding: $0, as: UTF8.self) }
+        let cursor = request.parameters("before").first
+        let before = cursor.map { ["BEFORE", String(decoding: $0, as: UTF8.self)] } ?? []
         let login = HttpLogin(observed.client, servesSupport: page.servesSupport)
         return switch await login.check(request, page.access) {
         case .refused(let reply): reply
@@ -80,10 +84,9 @@ struct DashboardRoutes {
 
     private func replyWithoutLogin(for page: Page) async -> HttpReply? {
         switch page {
-        case .liveness: Health(server.stage).liveness
-        case .readiness: await Health(server.stage).readiness { await $0.notReadyReason() }
-        case .proxyReadiness:
-            await Health(server.stage).readiness { await $0.cannotCheckReason() }
+        case .liveness: liveness
+        case .readiness: await readiness { await $0.notReadyReason() }
+        case .proxyReadiness: await readiness { await $0.cannotCheckReason() }
         // These files are part of the published source.
         case .script: Dashboard.script
         case .style: Dashboard.style
@@ -91,14 +94,33 @@ struct DashboardRoutes {
         }
     }
 
+    private var liveness: HttpReply {
+        guard case .running(let observed) = server.stage else { return HttpReply("alive\n") }
+        let stuck = observed.stuckLoops
+        guard !stuck.isEmpty else { return HttpReply("alive\n") }
+        let numbers = stuck.map { "\($0)" }.joined(separator: ", ")
+        return HttpReply(.serviceUnavailable, "event loops do not run: \(numbers)")
+    }
+
+    private func readiness(_ reason: (any NodeReports) async -> String?) async -> HttpReply {
+        let problem =
+            switch server.stage {
+            case .starting: "starting: the node reads its data"
+            case .stopping: "stopping"
+            case .running(let observed): await reason(observed)
+            }
+        guard let problem else { return HttpReply("ready\n") }
+        return HttpReply(.serviceUnavailable, "not ready: \(problem)")
+    }
+
     private func serve(
         _ page: Page,
         _ body: String,
-        _ cursor: String?,
+        _ before: [String],
         at observed: any NodeReports,
         to sender: HttpSender
     ) async -> HttpReply {
-        func read(_ arguments: String...) async -> HttpReply {
+        func read(_ arguments: [String]) async -> HttpReply {
             await run(arguments, at: observed, as: sender, isWrite: false)
         }
         let isSupport = sender.user?.role == .support
@@ -123,19 +145,13 @@ struct DashboardRoutes {
                 ]
             )
         case .history: json(await observed.historyJSON())
-        case .policies: await read("HOLDFAST", "POLICY", "LIST")
-        case .applications: await read("HOLDFAST", "APPS", "LIST")
-        case .rules: await read("HOLDFAST", "SESSION-KEYS", "LIST")
+        case .policies: await read(["HOLDFAST", "POLICY", "LIST"])
+        case .applications: await read(["HOLDFAST", "APPS", "LIST"])
+        case .rules: await read(["HOLDFAST", "SESSION-KEYS", "LIST"])
         case .events: HttpReply(await observed.recentEvents(), type: "application/json")
-        case .listSessions: await read("SESSION", "LIST", body)
+        case .listSessions: await read(["SESSION", "LIST", body])
         case .sessionHistory:
-            await run(
-                ["SESSION", "HISTORY", body, "COUNT", "1000"]
-                    + (cursor.map { ["BEFORE", $0] } ?? []),
-                at: observed,
-                as: sender,
-                isWrite: false
-            )
+            await read(["SESSION", "HISTORY", body, "COUNT", "1000"] + before)
         case .endSession: await end(by: "REVOKE", "HANDLE")
         case .endSessions: await end(by: "REVOKEALL")
         }
@@ -160,11 +176,11 @@ struct DashboardRoutes {
             guard case .error(let text) = reply else { return json(JSON(reply)) }
             let status: HttpStatus =
                 Self.blamesRequest(text) ? .badRequest : .serviceUnavailable
-            return HttpReply(status, text + "\n")
+            return HttpReply(status, text)
         } catch {
             // A write that was sent may still take effect.
             let text = isWrite ? ErrorReply.unknown("\(error)").message : "\(error)"
-            return HttpReply(.serviceUnavailable, text + "\n")
+            return HttpReply(.serviceUnavailable, text)
         }
     }
 

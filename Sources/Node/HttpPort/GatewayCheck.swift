@@ -137,17 +137,9 @@ final class GatewayCheck: Sendable {
         -> HttpReply
     {
         var reply = reply(status, reason)
-        let challenge = #"Bearer realm="session""#
-        if let error {
-            reply.headers.append(
-                (
-                    "WWW-Authenticate",
-                    #"\#(challenge), error="\#(error)", error_description="\#(reason)"\#(more)"#
-                )
-            )
-        } else if status == .unauthorized {
-            reply.headers.append(("WWW-Authenticate", challenge))
-        }
+        guard error != nil || status == .unauthorized else { return reply }
+        let details = error.map { #", error="\#($0)", error_description="\#(reason)"\#(more)"# }
+        reply.headers.append(("WWW-Authenticate", #"Bearer realm="session""# + (details ?? "")))
         return reply
     }
 
@@ -183,14 +175,13 @@ final class GatewayCheck: Sendable {
         _ reason: String,
         _ session: ReplyFields? = nil
     ) -> HttpReply {
-        var reply = HttpReply(status, reason + "\n")
-        reply.headers = [
+        let headers = [
             ("X-Session-Subject", encoded(session?["subject"])),
             ("X-Session-Handle", encoded(session?["handle"])),
             ("X-Session-Level", session.map { String($0.number("aal") ?? 0) } ?? "-"),
             ("X-Session-Places", encoded(session?["places"])),
         ]
-        return reply
+        return HttpReply(status, reason, headers: headers)
     }
 
     /// Percent-encodes `%` and all bytes other than visible ASCII. A missing value becomes `-`, so

@@ -94,10 +94,8 @@ final class HttpConnections: Sendable {
     /// large requests together exceed their budget.
     func hold(_ byteCount: Int, for connection: HttpConnection) -> Bool {
         let large = max(0, byteCount - Limits.httpSmallRequestBytes)
-        let growth = connection.state.withLockedValue { state in
-            defer { state.largeBytes = large }
-            return large - state.largeBytes
-        }
+        let growth =
+            large - connection.state.withLockedValue { exchange(&$0.largeBytes, with: large) }
         return growth == 0 || changeLargeBytes(by: growth)
     }
 

@@ -8,7 +8,6 @@
 // `/apps/NAME` before `/auth/`, `/v1/` or `/sessions/` chooses an application. Trusted proxies and
 // operators need that; other users are in their own.
 
-import Bytes
 import ClusterConfig
 import Commands
 package import NIOCore
@@ -53,7 +52,7 @@ package final class HttpExchange: Sendable {
             let routes = TokenRoutes(route: route, exchange: self)
             return admitProxy(routes.run) { routes.answer(.later($0)) }
         }
-        Task { answer(await DashboardRoutes(server).reply(to: request)) }
+        Task { answer(await DashboardRoutes(server: server).reply(to: request)) }
     }
 
     static let checks = ["/auth/nginx", "/auth/forward", "/auth/envoy"]
@@ -82,7 +81,7 @@ package final class HttpExchange: Sendable {
         if gateway.trusts(ArraySlice(request.address.utf8)) {
             return switch HttpLogin(observed.client).check(trusted: request) {
             case .accepted(let sender): serve(observed, gateway, sender)
-            case .refused(let refusal): refuse(String(String(buffer: refusal.body).dropLast()))
+            case .refused(let refusal): refuse(refusal.line)
             }
         }
         HttpLogin(observed.client).check(request, .checker, at: .gateway, on: loop) {
@@ -91,8 +90,8 @@ package final class HttpExchange: Sendable {
             case .accepted(let sender):
                 LargeWork.run(if: request.mustLeaveLoop) { serve(observed, gateway, sender) }
             case .refused(let refusal):
-                let reason = String(buffer: refusal.body).dropLast()
-                guard refusal.status != .serviceUnavailable else { return refuse(String(reason)) }
+                let reason = refusal.line
+                guard refusal.status != .serviceUnavailable else { return refuse(reason) }
                 refuse("this proxy is not in gateway.trusted-proxies, and was refused: \(reason)")
             }
         }
@@ -103,8 +102,7 @@ extension HttpRequest {
     /// Returns a 405 reply unless the request uses one of `methods`.
     func refusal(unless methods: [String]) -> HttpReply? {
         guard !methods.contains(method) else { return nil }
-        var reply = HttpReply(.methodNotAllowed, "method not allowed\n")
-        reply.headers = [("Allow", methods.joined(separator: ", "))]
-        return reply
+        let allowed = ("Allow", methods.joined(separator: ", "))
+        return HttpReply(.methodNotAllowed, "method not allowed", headers: [allowed])
     }
 }

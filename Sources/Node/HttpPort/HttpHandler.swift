@@ -1,7 +1,6 @@
 // Serves one HTTP connection, one request at a time: reads it, gets the reply, and writes it. A
 // client that does not read makes the node hold one reply, and a few kilobytes of earlier ones.
 
-import ClusterConfig
 import HoldfastTLS
 import NIOCore
 import NodeBasics
@@ -19,7 +18,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
     private static let tooManyLargeRequests = HttpReply(
         .serviceUnavailable,
         "too many large requests are arriving: together they have at most "
-            + "\(Limits.httpLargeRequestsBytesMax >> 20) MiB; try later\n"
+            + "\(Limits.httpLargeRequestsBytesMax >> 20) MiB; try later"
     )
 
     private let server: HttpServer
@@ -142,7 +141,7 @@ final class HttpHandler: ChannelInboundHandler, TurnTaker {
         do throws(HttpParser.Failure) {
             if let request = try parser.next() { return answer(request) }
         } catch {
-            return refuse(HttpReply(error.status, error.reason + "\n"), at: parser.path)
+            return refuse(HttpReply(error.status, error.reason), at: parser.path)
         }
         guard !hasInputEnded else { return close() }
         guard server.connections.hold(parser.bufferedBytes, for: connection) else {

@@ -3,7 +3,6 @@
 import ClusterConfig
 import Commands
 import FoundationEssentials
-import HoldfastWire
 import NIOCore
 import NIOPosix
 import Requests
@@ -70,34 +69,18 @@ package struct HttpLogin: Sendable {
         if access == .admin, denial == nil || denial == .notLocal, !isForThisNode(request) {
             return done(refusal(.forbidden, "open the page by the node's address"))
         }
+        let target: Target = (access, request.application, request.address)
         guard denial == .loginRequired else {
-            return done(
-                admit(
-                    HttpSender(anonymous),
-                    access,
-                    to: request.application,
-                    from: request.address,
-                    by: policy
-                )
-            )
+            return done(admit(HttpSender(anonymous), to: target, by: policy))
         }
         let readings = Self.readings(of: request, from: source, node.users)
         guard !readings.isEmpty else { return done(challenge) }
-        node.users.logIn(readings, on: loop) {
-            [address = request.address, application = request.application] outcome in
+        node.users.logIn(readings, on: loop) { outcome in
             switch outcome {
             case .accepted(let user):
-                done(
-                    admit(
-                        HttpSender(anonymous, user),
-                        access,
-                        to: application,
-                        from: address,
-                        by: policy
-                    )
-                )
+                done(admit(HttpSender(anonymous, user), to: target, by: policy))
             case .refused:
-                node.recordDenial(.loginRefused, by: [], from: address)
+                node.recordDenial(.loginRefused, by: [], from: target.address)
                 done(challenge)
             case .tooMany:
                 done(refusal(.serviceUnavailable, "too many logins wait; try later"))
@@ -111,22 +94,16 @@ package struct HttpLogin: Sendable {
             return refusal(.serviceUnavailable, problem)
         }
         let proxy = HttpSender(Principal(.trustedProxy, at: .gateway, isLocal: request.isLocal))
-        return admit(
-            proxy,
-            .checker,
-            to: request.application,
-            from: request.address,
-            by: node.users.access
-        )
+        let target: Target = (.checker, request.application, request.address)
+        return admit(proxy, to: target, by: node.users.access)
     }
 
-    private func admit(
-        _ sender: HttpSender,
-        _ access: Access,
-        to application: String?,
-        from address: String,
-        by policy: AccessPolicy
-    ) -> Decision {
+    /// What a request asks for, and its client's address.
+    private typealias Target = (access: Access, application: String?, address: String)
+
+    private func admit(_ sender: HttpSender, to target: Target, by policy: AccessPolicy) -> Decision
+    {
+        let (access, application, address) = target
         var sender = sender
         let demand = Demand(access, servesSupport: servesSupport)
         var denial = policy.denial(of: demand, for: sender.principal)
@@ -162,7 +139,7 @@ package struct HttpLogin: Sendable {
     }
 
     private func refusal(_ status: HttpStatus, _ text: String) -> Decision {
-        .refused(HttpReply(status, text + "\n"))
+        .refused(HttpReply(status, text))
     }
 
     /// Returns the problem if a trusted proxy names an application's user instead of a path. Its
@@ -202,9 +179,8 @@ package struct HttpLogin: Sendable {
     private var challenge: Decision {
         let doubt =
             node.users.access.stage == .starting ? "; this node may not know the newest yet" : ""
-        var reply = HttpReply(.unauthorized, "log in as a user of the cluster\(doubt)\n")
-        reply.headers = [Self.challengeHeader]
-        return .refused(reply)
+        let text = "log in as a user of the cluster\(doubt)"
+        return .refused(HttpReply(.unauthorized, text, headers: [Self.challengeHeader]))
     }
 
     /// Returns the possible names and passwords in `Authorization: Basic`. A colon separates them,

@@ -141,10 +141,16 @@ struct HttpReply: Sendable {
 
     init(type: String, body: ByteBuffer) { (self.type, self.body) = (type, body) }
 
-    init(_ status: HttpStatus, _ text: String) {
-        self.init(text)
-        self.status = status
+    init(bytes: [UInt8], type: String) { self.init(type: type, body: ByteBuffer(bytes: bytes)) }
+
+    /// Creates a reply with one line of text.
+    init(_ status: HttpStatus, _ line: String, headers: [(String, String)] = []) {
+        self.init(line + "\n")
+        (self.status, self.headers) = (status, headers)
     }
+
+    /// The text of such a reply, without its line end.
+    var line: String { String(String(buffer: body).dropLast()) }
 
     /// Returns the bytes to send. The reply to HEAD has no body.
     func encoded(keepsAlive: Bool, hasBody: Bool) -> ByteBuffer {

@@ -1,6 +1,5 @@
 // Writes the metrics of the HTTP port itself.
 
-import Bytes
 package import ClusterStatus
 
 extension MetricsOutput {

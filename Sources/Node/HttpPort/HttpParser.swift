@@ -51,10 +51,7 @@ struct HttpParser {
     var path: String { request.path }
 
     /// Returns `true` once if the client waits for permission to send its body.
-    mutating func takeExpectation() -> Bool {
-        defer { expectsContinue = false }
-        return expectsContinue
-    }
+    mutating func takeExpectation() -> Bool { exchange(&expectsContinue, with: false) }
 
     /// The memory held for an unfinished request and those behind it.
     var bufferedBytes: Int {

@@ -1,6 +1,5 @@
 // Declares how the HTTP port runs commands at its node, and logs users in.
 
-import Bytes
 package import ClusterConfig
 package import ClusterStatus
 package import HoldfastWire

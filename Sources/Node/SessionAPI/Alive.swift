@@ -11,9 +11,8 @@ extension Endpoint {
         "alive",
         "Returns whether the sessions of open sockets still live. It authenticates nobody.",
         [
-            Member(
+            .optional(
                 "touch",
-                as: "TOUCH",
                 .flag,
                 "Whether to restart their idle timeouts. Needs the role app."
             ),

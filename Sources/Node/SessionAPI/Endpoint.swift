@@ -66,9 +66,6 @@ package final class Endpoint: Sendable {
         return restricted.access
     }
 
-    /// Whether a second execution of a request is harmless.
-    package func isRepeatable(hasKey: Bool) -> Bool { hasKey || keyUse == nil }
-
     /// Returns the command for a body. `key` is the header `Idempotency-Key`.
     package func arguments(body: [UInt8], key: ArraySlice<UInt8>?, secrets: some SessionSecrets)
         throws(Problem) -> [[UInt8]]
@@ -121,7 +118,7 @@ package final class Endpoint: Sendable {
     /// a caller that checks just the HTTP status lets nobody in.
     package func body(for value: RESPValue, hasKey: Bool) throws(Problem) -> [UInt8] {
         if let error = value.asError {
-            throw Problem(error, isRepeatable: isRepeatable(hasKey: hasKey))
+            throw Problem(error, isRepeatable: hasKey || keyUse == nil)
         }
         switch (reply, value) {
         case (.map, .map(let pairs)):

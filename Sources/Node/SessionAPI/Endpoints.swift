@@ -1,8 +1,6 @@
 // The operations of the HTTP API. Each is a POST with a JSON object, so that no token is in a URL.
 
-import Bytes
 import Commands
-import HoldfastWire
 
 extension Endpoint {
     static let all = life + [alive] + subjects + fields + others
@@ -15,9 +13,8 @@ extension Endpoint {
             "Logs a user in.",
             [
                 .subject, .key(.text),
-                Member(
+                .optional(
                     "refresh",
-                    as: "REFRESH",
                     .flag,
                     "Whether to issue a short-lived id with a refresh token."
                 ),
@@ -34,7 +31,7 @@ extension Endpoint {
                     "The id of a session with which this one ends."
                 ),
                 .idle, .ttl,
-                Member("policy", as: "POLICY", .text(nil), "The name of the session's policy."),
+                .optional("policy", .text(nil), "The name of the session's policy."),
                 .ip, .agent, .place,
                 Member(
                     "device_id",
@@ -42,23 +39,20 @@ extension Endpoint {
                     .bytes(1...RequestBounds.labelBytesMax),
                     "A random id that the device keeps across logins."
                 ),
-                Member("device", as: "DEVICE", .label, "A name of the device, for lists."),
+                .optional("device", .label, "A name of the device, for lists."),
                 .aal, .amr,
-                Member(
+                .optional(
                     "key",
-                    as: "KEY",
                     .text(nil),
                     Member.publicKey.summary + " Or a DPoP proof, which each refresh then needs."
                 ),
-                Member(
+                .optional(
                     "challenge",
-                    as: "CHALLENGE",
                     .flag,
                     "Whether to return the challenge with which a browser binds its cookie."
                 ),
-                Member(
+                .optional(
                     "max",
-                    as: "MAX",
                     .object([
                         Member(
                             "count",
@@ -103,13 +97,12 @@ extension Endpoint {
             [
                 Member("refresh_token", .refreshToken, "The token that the holder has presented."),
                 .ip, .agent, .place, .aal, .amr,
-                Member(
+                .optional(
                     "proof",
-                    as: "PROOF",
                     .object([.publicKey, .signature]),
                     "The device's signature of the refresh token."
                 ),
-                Member("jws", as: "JWS", .text(nil), "A DPoP proof with the token's nonce."),
+                .optional("jws", .text(nil), "A DPoP proof with the token's nonce."),
             ],
             .newSession
         ),
@@ -120,9 +113,8 @@ extension Endpoint {
             "Gives a session a new id; with aal, amr, or ip and agent, as a new login.",
             [
                 .id, .key(.text),
-                Member(
+                .optional(
                     "grace",
-                    as: "GRACE",
                     .integer(0...RequestBounds.graceSecondsMax),
                     "Seconds for which the old id stays valid; default 30, after a login 0."
                 ),
@@ -168,9 +160,8 @@ extension Endpoint {
             "Ends a session of a list.",
             [
                 Member("handle", .handle, "The session's handle."),
-                Member(
+                .optional(
                     "subject",
-                    as: "SUBJECT",
                     Member.subject.kind,
                     "Ends the session only if it is this subject's."
                 ),
@@ -185,9 +176,8 @@ extension Endpoint {
             "Ends all sessions of a subject, or those with a field.",
             [
                 .subject,
-                Member(
+                .optional(
                     "where",
-                    as: "WHERE",
                     .object([
                         Member("name", .label, "The field's name."),
                         Member("value", .bytes(nil), "Its exact value."),
@@ -203,7 +193,7 @@ extension Endpoint {
                     ]),
                     "Keeps the sessions in which this field is a larger whole number."
                 ),
-                Member("except", as: "EXCEPT", .handle, "The handle of a session to keep."),
+                .optional("except", .handle, "The handle of a session to keep."),
                 .reason, .by,
             ],
             .ended
@@ -215,13 +205,8 @@ extension Endpoint {
             "Returns a page of a subject's sessions.",
             [
                 .subject, .after,
-                Member(
-                    "count",
-                    as: "COUNT",
-                    .integer(1...Int64(Int32.max)),
-                    "Maximum size of the page; default 100."
-                ),
-                Member("fields", as: "FIELDS", .countedNames, "The fields to return."),
+                .count("Maximum size of the page; default 100."),
+                .optional("fields", .countedNames, "The fields to return."),
             ],
             .page
         ),
@@ -232,13 +217,8 @@ extension Endpoint {
             "Returns the newest events of a subject.",
             [
                 .subject,
-                Member("before", as: "BEFORE", .text(nil), "The cursor of the previous reply."),
-                Member(
-                    "count",
-                    as: "COUNT",
-                    .integer(1...Int64(Int32.max)),
-                    "Default 100; at most 1,000 are returned."
-                ),
+                .optional("before", .text(nil), "The cursor of the previous reply."),
+                .count("Default 100; at most 1,000 are returned."),
             ],
             .history
         ),
@@ -334,9 +314,8 @@ extension Endpoint {
                     "Milliseconds after which the lock expires."
                 ),
                 .key(.ticket),
-                Member(
+                .optional(
                     "wait",
-                    as: "WAIT",
                     .flag,
                     "Whether to queue. Repeat the request with the same Idempotency-Key."
                 ),
@@ -380,12 +359,7 @@ extension Endpoint {
             "Returns the events of sessions after a cursor.",
             [
                 .after,
-                Member(
-                    "count",
-                    as: "COUNT",
-                    .integer(1...Int64(Int32.max)),
-                    "Maximum events of each shard group; default 100."
-                ),
+                .count("Maximum events of each shard group; default 100."),
             ],
             .events
         ),

@@ -72,6 +72,11 @@ struct Member: Sendable {
         )
     }
 
+    /// Returns an optional member whose keyword, in a request, is its name in upper case.
+    static func optional(_ name: String, _ kind: Kind, _ summary: String) -> Member {
+        Member(name, as: name.uppercased(), kind, summary)
+    }
+
     /// Returns the value of each member in `object`; `nil` if it is absent or null.
     static func values(of members: [Member], in object: JSONInput, named name: String)
         throws(Problem) -> [JSONInput?]
@@ -112,7 +117,6 @@ struct Member: Sendable {
         return "'\(start)\(name.count > SessionHandle.byteCount ? "..." : "")'"
     }
 
-    /// Appends the keyword and the arguments for `value`.
     func append(_ value: JSONInput, to arguments: inout [[UInt8]]) throws(Problem) {
         if case (.flag, .flag(false)) = (kind, value) { return }
         if let keyword {

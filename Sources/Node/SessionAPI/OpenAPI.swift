@@ -9,7 +9,6 @@ package struct OpenAPI {
 
     package static let path = "/v1/openapi.json"
 
-    /// Returns the document of this release.
     package static func document(release: String) -> String {
         var writer = OpenAPI()
         let paths =
@@ -155,15 +154,10 @@ package struct OpenAPI {
         ]
         var responses: Members = [("200", success)]
         for status in Set(Problem.Code.allCases.map(\.status)).sorted() {
-            let codes = Problem.Code.allCases.filter { $0.status == status }.map(\.rawValue).joined(
-                separator: ", "
-            )
-            responses.append(
-                (
-                    "\(status)",
-                    ["description": .text(codes), "content": .object([(problemType, content)])]
-                )
-            )
+            let codes = Problem.Code.allCases.filter { $0.status == status }.map(\.rawValue)
+            let body = JSON.object([(problemType, content)])
+            let text = JSON.text(codes.joined(separator: ", "))
+            responses.append(("\(status)", ["description": text, "content": body]))
         }
         return .object(responses)
     }

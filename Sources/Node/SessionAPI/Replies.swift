@@ -198,9 +198,6 @@ extension Member {
         "What differs from the session's binding: ip, agent, key."
     )
 
-    static func optional(_ name: String, _ kind: Kind, _ summary: String) -> Member {
-        Member(name, as: nil, kind, summary)
-    }
     fileprivate static func time(_ name: String, _ summary: String) -> Member {
         Member(name, .integer(nil), summary)
     }

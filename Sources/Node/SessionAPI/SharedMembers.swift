@@ -12,56 +12,37 @@ extension Member.Kind {
 extension Member {
     static func key(_ use: KeyUse) -> Member { Member("", as: nil, .key(use), "") }
 
+    static func count(_ summary: String) -> Member {
+        optional("count", .integer(1...Int64(Int32.max)), summary)
+    }
+
     static let subject = Member(
         "subject",
         .bytes(1...RequestBounds.subjectBytesMax),
         "The user."
     )
     static let id = Member("id", .id, "The id that the holder has presented.")
-    static let idle = Member(
+    static let idle = optional(
         "idle",
-        as: "IDLE",
         .integer(0...RequestBounds.secondsMax),
         "The idle timeout in seconds; 0 for none."
     )
-    static let ttl = Member(
+    static let ttl = optional(
         "ttl",
-        as: "TTL",
         .integer(1...RequestBounds.secondsMax),
         "The absolute timeout in seconds from now."
     )
-    static let ip = Member("ip", as: "IP", .label, "The holder's address.")
-    static let agent = Member(
-        "agent",
-        as: "AGENT",
-        .bytes(nil),
-        "The holder's user agent."
-    )
-    static let place = Member(
+    static let ip = optional("ip", .label, "The holder's address.")
+    static let agent = optional("agent", .bytes(nil), "The holder's user agent.")
+    static let place = optional(
         "place",
-        as: "PLACE",
         .bytes(nil),
         "A label of the holder's place, such as a country."
     )
-    static let aal = Member(
-        "aal",
-        as: "AAL",
-        .integer(1...3),
-        "The level of the login (NIST SP 800-63B)."
-    )
-    static let amr = Member(
-        "amr",
-        as: "AMR",
-        .label,
-        "The methods of the login, such as 'pwd otp'."
-    )
-    static let reason = Member(
-        "reason",
-        as: "REASON",
-        .label,
-        "The reason, for events."
-    )
-    static let by = Member("by", as: "BY", .label, "Who ends it, for events.")
+    static let aal = optional("aal", .integer(1...3), "The level of the login (NIST SP 800-63B).")
+    static let amr = optional("amr", .label, "The methods of the login, such as 'pwd otp'.")
+    static let reason = optional("reason", .label, "The reason, for events.")
+    static let by = optional("by", .label, "Who ends it, for events.")
     static let after = Member(
         "after",
         as: "AFTER",

@@ -171,18 +171,7 @@ struct BeforeLoginTests {
         bench.node.recordDenial(.loginRefused, from: address)
         // INFO has the addresses of the last complete minute.
         _ = bench.node.denials.report(at: MonotonicClock.now().advanced(by: 60_000_000_000))
-        bench.node.slowLog.add(
-            SlowRequest(
-                answeredAt: WallClock.now(),
-                durationMicroseconds: 1,
-                command: "get",
-                requestBytes: 1,
-                clientAddress: address,
-                clientName: [],
-                user: [],
-                application: other.state.application
-            )
-        )
+        bench.node.slowLog.add([.text(address)], in: other.state.application)
         for command in ["INFO", "SLOWLOG GET"] {
             bench.receive(command + "\r\n")
             let reply = try bench.written()

@@ -84,7 +84,7 @@ struct ClientSearch: Sendable {
 extension ClientConnection {
     /// The client's id, unique on this node.
     var number: Int64 {
-        Int64(clamping: id &* UInt64(reactor.node.reactorCount) &+ UInt64(reactor.index))
+        Int64(clamping: id &* UInt64(reactor.node.meters.count) &+ UInt64(reactor.index))
     }
 
     fileprivate func age(at now: Instant) -> UInt64 {

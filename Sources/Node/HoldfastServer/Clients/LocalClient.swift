@@ -4,7 +4,6 @@
 //
 // A call has the rights of its sender, so a route that checks too little is still refused.
 
-import Bytes
 import ClusterConfig
 import ClusterStatus
 import Commands
@@ -62,6 +61,8 @@ final class LocalClient: NodeCalls {
         reactor.loop.execute { body(reactor.core[group]) }
     }
 }
+
+extension ReactorCore: TurnQueue {}
 
 /// One call, on its reactor.
 final class LocalCall: DispatchClient, TurnTaker {
@@ -129,13 +130,11 @@ final class LocalCall: DispatchClient, TurnTaker {
     }
 
     private func admit(_ frame: RequestFrame, at now: Instant) {
+        let admission = dispatcher.state.admit(frame, readAt: reactor.ticks, now: arrival) { _, _ in
+            .null
+        }
         let request: ClientRequest
-        switch dispatcher.state.admit(
-            frame,
-            readAt: reactor.ticks,
-            now: arrival,
-            localReply: { _, _ in .null }
-        ) {
+        switch admission {
         case .run(let admitted): request = admitted
         case .refuse(let error, _): return end(.success(RESPValue(error)))
         case .queued, .hold: return end(.success(Self.needsConnection))
@@ -178,12 +177,8 @@ final class LocalCall: DispatchClient, TurnTaker {
         if reactor.node.httpReplyBytes.load(ordering: .relaxed) > Limits.httpLargeRepliesBytesMax,
             caller != nil, request.kind == .read, reply.isLarge
         {
-            reply = RESPValue(
-                .notDone(
-                    "OVERLOADED too many large replies wait for HTTP clients",
-                    advice: ", try later"
-                )
-            )
+            let text = "OVERLOADED too many large replies wait for HTTP clients"
+            reply = RESPValue(.notDone(text, advice: ", try later"))
         }
         dispatcher.pipeline.removeFront()
         measure(reply)

@@ -1,6 +1,5 @@
 // Answers the commands that involve no Raft group, such as PING, INFO, CLIENT and CLUSTER.
 
-import Bytes
 import ClusterConfig
 import Commands
 import Fitness
@@ -16,7 +15,6 @@ import RaftCore
 import Requests
 import StateMachine
 import Synchronization
-import Transport
 
 struct NodeCommands {
     let connection: ClientConnection
@@ -231,7 +229,7 @@ extension RESPValue {
     {
         .map([
             .init("server", .text("redis")), .init("version", .text(NodeInfo.redisVersion)),
-            .init("holdfast", .text(NodeContext.version)),
+            .init("holdfast", .text(Release.version)),
             .init("proto", .number(version.rawValue)),
             .init("id", .integer(id)), .init("mode", .text(mode)), .init("role", .text(role)),
             .init("modules", .array([])),

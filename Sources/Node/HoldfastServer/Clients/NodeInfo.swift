@@ -4,15 +4,12 @@ import ClusterConfig
 import ClusterStatus
 import Commands
 import Glibc
-import Keyspace
 import NIOConcurrencyHelpers
-import NodeBasics
 import NodeCore
 import RaftCore
 import Replica
 import Requests
 import StateMachine
-import Synchronization
 
 struct NodeInfo {
     /// The version of Redis whose behavior this node follows.
@@ -61,7 +58,7 @@ struct NodeInfo {
         case "Server":
             let localNode = node.localNode
             return [
-                "redis_version:\(Self.redisVersion)", "holdfast_version:\(NodeContext.version)",
+                "redis_version:\(Self.redisVersion)", "holdfast_version:\(Release.version)",
                 "redis_mode:\(port == .cluster ? "cluster" : "standalone")", "os:Linux",
                 "process_id:\(getpid())",
                 "tcp_port:\(port == .cluster ? localNode.clusterPort : localNode.standalonePort)",
@@ -128,8 +125,11 @@ struct NodeInfo {
 /// What a node has measured for one command.
 struct CommandReport {
     var name: String
+    /// The requests with an error, except rejections and those of `ReactorMeter.recordError`.
     var failures: UInt64 = 0
+    /// The requests that were not executed (`ReactorMeter.rejectionWords`).
     var rejections: UInt64 = 0
+    /// From arrival to reply. Includes failures, but not rejections.
     var times = Histogram()
 
     fileprivate var commandStatsLine: String {
@@ -179,7 +179,7 @@ extension NodeContext {
             for meter in meters {
                 report.failures += meter[number].failures
                 report.rejections += meter[number].rejections
-                report.times.add(meter[number].latency)
+                report.times.add(meter[number].times)
             }
             return report.times.counts.isEmpty && report.rejections == 0 ? nil : report
         }

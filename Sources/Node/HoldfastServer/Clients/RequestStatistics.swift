@@ -3,17 +3,13 @@
 // A request counts once, at the node that its client is connected to: only that node sees the whole
 // wait and the final reply. So the requests that nodes send to each other do not count.
 
-import Bytes
 import ClusterStatus
 import Commands
 import HoldfastWire
 import HttpPort
-import Keyspace
 import NodeBasics
 import RaftCore
-import Replica
 import Requests
-import StateMachine
 
 /// What is known about the requests of one client.
 struct ClientActivity {
@@ -83,19 +79,16 @@ final class RequestStatistics {
         guard microseconds >= Limits.slowLogThreshold, !isLogin else { return }
         slow = (view.ticks, slow.tick == view.ticks ? slow.count + 1 : 1)
         guard slow.count <= Self.slowPerTickMax else { return }
-        node.slowLog.add(
-            SlowRequest(
-                answeredAt: WallClock.now(),
-                durationMicroseconds: microseconds,
-                command: CommandTable.names[request.command],
-                slot: request.slot,
-                requestBytes: request.frame.byteCount,
-                clientAddress: endpoint(),
-                clientName: activity.http == nil ? client.name : Array("http".utf8),
-                user: user,
-                application: client.application
-            )
-        )
+        var arguments = [CommandTable.names[request.command]]
+        if let slot = request.slot { arguments.append("slot \(slot)") }
+        arguments.append("\(request.frame.byteCount) bytes")
+        arguments.append("user " + String(decoding: user, as: UTF8.self))
+        let fields: [RESPValue] = [
+            .number(NodeContext.unixSeconds), .number(microseconds),
+            .array(arguments.map(RESPValue.text)), .text(endpoint()),
+            activity.http == nil ? .bulk(client.name[...]) : .text("http"),
+        ]
+        node.slowLog.add(fields, in: client.application)
     }
 
     private func position(of account: ReactorMeter.Account) -> Int {
@@ -128,7 +121,7 @@ final class RequestStatistics {
     /// arguments: keys and values are secrets.
     func reply(to command: SlowLogCommand, of client: ClientState) -> RESPValue {
         let log = node.slowLog
-        let shown = log.requests.filter {
+        let shown = log.entries.filter {
             !client.isStranger && (!client.isConfined || $0.application == client.application)
         }
         switch command {
@@ -136,20 +129,8 @@ final class RequestStatistics {
         case .reset:
             log.removeAll()
             return .ok
-        case .list(let count): return .array(shown.prefix(count).map(Self.entry))
+        case .list(let count): return .array(shown.prefix(count).map(\.reply))
         }
-    }
-
-    private static func entry(_ request: SlowRequest) -> RESPValue {
-        let slot = request.slot.map { ["slot \($0)"] } ?? []
-        let user = String(decoding: request.user, as: UTF8.self)
-        let arguments =
-            [request.command] + slot + ["\(request.requestBytes) bytes", "user \(user)"]
-        return .array([
-            .integer(request.id), .number(request.answeredAt.millisecondsSince1970 / 1_000),
-            .number(request.durationMicroseconds), .array(arguments.map(RESPValue.text)),
-            .text(request.clientAddress), .bulk(request.clientName[...]),
-        ])
     }
 
     /// Answers LATENCY HISTOGRAM.

@@ -104,12 +104,9 @@ package final class LogOutput: TextOutputStream, Sendable {
     func writeLast(_ line: String) { enqueue { $0.queue.add(line, mustFit: true) } }
 
     /// Waits until all lines that are queued now are written. Returns `false` if that takes longer
-    /// than the time limit.
+    /// than `timeout` nanoseconds.
     @discardableResult
-    package func flush() -> Bool { flush(within: Limits.logFlushTimeout) }
-
-    /// The time limit is in nanoseconds.
-    func flush(within timeout: UInt64) -> Bool {
+    package func flush(within timeout: UInt64 = Limits.logFlushTimeout) -> Bool {
         let end = MonotonicClock.now().advanced(by: timeout)
         let last = state.withLockedValue(\.queued)
         while state.withLockedValue({ $0.processed < last }) {
@@ -124,8 +121,7 @@ package final class LogOutput: TextOutputStream, Sendable {
         let mustStart = state.withLockedValue { state in
             change(&state)
             state.queued += 1
-            defer { state.isRunning = true }
-            return !state.isRunning
+            return !exchange(&state.isRunning, with: true)
         }
         if mustStart { pool.submit { _ in self.work() } }
     }

@@ -32,11 +32,8 @@ struct LogQueue {
 
     /// Removes and returns all items, oldest first.
     mutating func takeAll() -> [Item] {
-        defer {
-            items = []
-            bytes = 0
-        }
-        return items
+        bytes = 0
+        return exchange(&items, with: [])
     }
 
     /// Returns the text as one line. Escapes line breaks and control characters as in a Swift

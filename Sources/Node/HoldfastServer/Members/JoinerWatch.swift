@@ -7,7 +7,6 @@ import ClusterStatus
 import NIOCore
 import NodeCore
 import NodeStorage
-import RaftCore
 
 struct JoinerWatch {
     let context: NodeContext

@@ -3,7 +3,6 @@
 // change that group 0 does not get becomes an event that names its group.
 
 import NIOCore
-import NodeCore
 import RaftCore
 import StateMachine
 

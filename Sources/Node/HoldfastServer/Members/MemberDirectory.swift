@@ -17,7 +17,6 @@
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
-import NodeCore
 import PeerWire
 import RaftCore
 
@@ -53,7 +52,6 @@ final class MemberDirectory: Sendable {
         case same
     }
 
-    /// Replaces the membership of a group.
     func update(_ group: GroupID, _ membership: Membership) -> Update {
         update { $0.memberships[Int(group.rawValue)] = membership }
     }
@@ -63,7 +61,6 @@ final class MemberDirectory: Sendable {
         update { $0.reached[node.id] = node }
     }
 
-    /// Notes the ports in a node's notice.
     func announced(_ ports: Notice.Ports?, by id: NodeID) -> Update {
         guard state.withLockedValue({ $0.announced[id] != ports }) else { return .same }
         return update { $0.announced[id] = ports }
@@ -119,7 +116,6 @@ final class MemberDirectory: Sendable {
         state.withLockedValue { $0.memberships[0][id] == nil && id <= $0.memberships[0].highestID }
     }
 
-    /// All members.
     var byID: [NodeID: NodeConfiguration] { state.withLockedValue { $0.members } }
 
     /// All members, ascending by id.

@@ -2,15 +2,11 @@
 // the group's replica. A change is answered when it is in the leader's log or was refused; the list
 // shows its progress.
 
-import Bytes
 import ClusterConfig
 import Commands
 import HoldfastWire
-import NIOCore
-import NodeCore
 import RaftCore
 import Requests
-import Routing
 import StateMachine
 
 extension NodeCommands {

@@ -4,7 +4,6 @@
 // leader's member list.
 
 import ClusterStatus
-import HoldfastWire
 import NIOCore
 import NodeCore
 import RaftCore

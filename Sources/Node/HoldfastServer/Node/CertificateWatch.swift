@@ -2,7 +2,6 @@
 // again when they change.
 
 import ClusterConfig
-import Glibc
 import LogStore
 import Logging
 import NIOPosix

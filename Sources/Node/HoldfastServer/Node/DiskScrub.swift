@@ -79,9 +79,7 @@ struct DiskScrub {
         _ id: GroupID,
         _ body: @escaping @Sendable (inout Replica) -> Result
     ) async throws -> Result? {
-        let first = reactors[0]
-        let index = try await first.loop.submit { first.core.directory[id].reactor }.get()
-        let reactor = reactors[index]
+        let reactor = reactors[context.board.directory[id].reactor]
         return try await reactor.loop.submit {
             let group = reactor.core[id]
             guard !group.isDropping else { return nil }

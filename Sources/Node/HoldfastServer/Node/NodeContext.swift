@@ -2,9 +2,7 @@
 
 import ClusterConfig
 import ClusterStatus
-import Commands
 import Fitness
-import Keyspace
 import LogStore
 import Logging
 import NIOConcurrencyHelpers
@@ -25,7 +23,6 @@ final class NodeContext: Sendable {
     private let currentLimits: NIOLockedValueBox<ServerLimits>
     let reloadStatus = NIOLockedValueBox(NodeReport.Reload(succeededAt: NodeContext.unixSeconds))
     let localNode: NodeConfiguration
-    let reactorCount: Int
     let shared: SharedState
     /// The latest status of each group, and counts of client connections.
     let board: StatusBoard
@@ -111,10 +108,7 @@ final class NodeContext: Sendable {
         )
         if localNode.leadsLast { shared.fitness.withLockedValue { $0.bestStanding = .lastResort } }
         scripts = ScriptCache(configuration.scripts)
-        self.reactorCount = reactorCount
-        meters = (0..<reactorCount).map { _ in
-            ReactorMeter(commandCount: CommandTable.names.count)
-        }
+        meters = (0..<reactorCount).map { _ in ReactorMeter() }
         initialHello = recovered.hello
         (admissions, copies) = (recovered.admissions, recovered.copies)
         rise = recovered.rise

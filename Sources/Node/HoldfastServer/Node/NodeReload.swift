@@ -13,7 +13,6 @@ import HttpPort
 import LogStore
 import Logging
 import NIOConcurrencyHelpers
-import NIOCore
 import NIOPosix
 import NodeBasics
 import NodeCore

@@ -4,26 +4,22 @@ import Glibc
 import TextFiles
 
 struct ProcessStatistics {
-    var residentBytes = 0
+    var residentBytes = Self.residentBytes ?? 0
     var cpuMicroseconds: UInt64 = 0
-    var openFiles = 0
+    var openFiles = Self.count("/proc/self/fd")
     var openFilesMax = 0
 
-    static func read() -> ProcessStatistics {
-        var statistics = ProcessStatistics()
+    init() {
         var usage = rusage()
         if getrusage(RUSAGE_SELF.rawValue, &usage) == 0 {
-            statistics.cpuMicroseconds = [usage.ru_utime, usage.ru_stime].reduce(0) {
+            cpuMicroseconds = [usage.ru_utime, usage.ru_stime].reduce(0) {
                 $0 + UInt64($1.tv_sec) * 1_000_000 + UInt64($1.tv_usec)
             }
         }
         var limit = rlimit()
         if getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 {
-            statistics.openFilesMax = Int(clamping: limit.rlim_cur)
+            openFilesMax = Int(clamping: limit.rlim_cur)
         }
-        statistics.openFiles = count("/proc/self/fd")
-        statistics.residentBytes = residentBytes ?? 0
-        return statistics
     }
 
     /// The memory of the process that is in RAM; `nil` if the kernel does not report it.

@@ -172,24 +172,21 @@ final class Forwarder {
         parser = ReplyParser()
         lastProgress = reactor.ticks
         if reactor.node.encryption.login.hasKeys {
-            sendHandshake(with: ["HOLDFAST", "NONCE"], .nonce, channel)
+            sendHandshake(["HOLDFAST", "NONCE"], .nonce, channel)
         } else {
             sendHello(channel)
         }
     }
 
     private func sendHello(_ channel: any Channel) {
-        sendHandshake(with: ["HELLO", "3", "SETNAME", NodeNames.forwarder], .hello, channel)
+        sendHandshake(["HELLO", "3", "SETNAME", NodeNames.forwarder], .hello, channel)
     }
 
-    private func sendHandshake(
-        with arguments: [String],
-        _ step: HandshakeStep,
-        _ channel: any Channel
-    ) {
+    private func sendHandshake(_ arguments: [String], _ step: HandshakeStep, _ channel: any Channel)
+    {
         state = .handshaking(channel, step)
         var request = channel.allocator.buffer(capacity: 64)
-        RequestEncoder.encode(arguments.map { Array($0.utf8) }, into: &request)
+        RequestEncoder.encode(arguments, into: &request)
         channel.writeAndFlush(request, promise: nil)
     }
 
@@ -203,7 +200,7 @@ final class Forwarder {
             guard let arguments = reactor.node.encryption.login.proof(after: reply) else {
                 return sendHello(channel)
             }
-            sendHandshake(with: arguments, .login, channel)
+            sendHandshake(arguments, .login, channel)
         case .login: sendHello(channel)
         case .hello:
             if case .error = reply {
@@ -212,11 +209,7 @@ final class Forwarder {
             }
             // Without keys there are no users whose changes a removed node could miss.
             guard reactor.node.encryption.login.hasKeys else { fallthrough }
-            sendHandshake(
-                with: ["HOLDFAST", "FROM", "\(reactor.node.id.rawValue)"],
-                .origin,
-                channel
-            )
+            sendHandshake(["HOLDFAST", "FROM", "\(reactor.node.id.rawValue)"], .origin, channel)
         case .origin:
             state = .open(channel)
             flush()

@@ -18,7 +18,6 @@
 
 import Bytes
 import ClusterConfig
-import Fitness
 import Keyspace
 import LogStore
 import Logging
@@ -29,7 +28,6 @@ import NodeCore
 import NodeStorage
 import PeerWire
 import RaftCore
-import Replica
 import Requests
 import Transport
 
@@ -255,9 +253,8 @@ final class PeerHandler: ChannelInboundHandler {
         state = .admitting
         let handler = NIOLoopBound(self, eventLoop: context.eventLoop)
         let bound = NIOLoopBound(context, eventLoop: context.eventLoop)
-        context.channel.setOption(.autoRead, value: false).whenFailure { _ in
-            // The channel is closed already.
-        }
+        // It fails only if the channel is closed already.
+        _ = context.channel.setOption(.autoRead, value: false)
         let loop = context.eventLoop
         let admissions = reactor.node.admissions
         // The write blocks, so it runs on the snapshot thread.
@@ -289,9 +286,8 @@ final class PeerHandler: ChannelInboundHandler {
             let reason = "the disk is too full to store a new peer; it will try again"
             refuse(reason, of: hello.node, context)
         }
-        context.channel.setOption(.autoRead, value: true).whenFailure { _ in
-            // The channel is closed already.
-        }
+        // It fails only if the channel is closed already.
+        _ = context.channel.setOption(.autoRead, value: true)
     }
 
     private func refuse(

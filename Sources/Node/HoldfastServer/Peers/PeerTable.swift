@@ -9,8 +9,6 @@
 import ClusterConfig
 import Fitness
 import NIOConcurrencyHelpers
-import NIOCore
-import NodeBasics
 import NodeCore
 import NodeStorage
 import RaftCore

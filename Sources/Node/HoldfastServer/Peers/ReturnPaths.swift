@@ -11,7 +11,6 @@
 // This node sends its hello on such a connection only with the first answer. Like `PeerLink`, it
 // drops messages that cannot be sent. Any reactor (event loop) may send.
 
-import Bytes
 import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore

@@ -6,7 +6,6 @@ import Fitness
 import Glibc
 import Logging
 import NIOConcurrencyHelpers
-import NIOCore
 import NodeBasics
 import NodeCore
 import NodeStorage

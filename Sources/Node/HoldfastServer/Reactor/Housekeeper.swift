@@ -1,7 +1,6 @@
 // The periodic work of a node, which its first reactor does for all: it watches the disk, its free
 // space, the memory and the host's clock, and lets the disk and snapshot threads clean up.
 
-import Bytes
 import CAllocator
 import ClusterConfig
 import Logging
@@ -9,7 +8,6 @@ import NIOConcurrencyHelpers
 import NodeBasics
 import NodeCore
 import NodeStorage
-import RaftCore
 import Replica
 import Routing
 import Synchronization

@@ -3,9 +3,7 @@
 
 import Bytes
 import HoldfastWire
-import LogStore
 import Logging
-import NIOCore
 import NodeBasics
 import NodeCore
 import NodeStorage
@@ -75,7 +73,7 @@ extension NodeCommands {
         node.rise.update { $0.isHeld = true }
         node.logger.notice("the format is held until 'holdfast upgrade finalize'")
         reactor.reply(to: target) {
-            do throws(LogStoreError) {
+            do {
                 try node.rise.store()
                 return .ok
             } catch {

@@ -1,7 +1,5 @@
 // Executes the effects of a group's turn that need the disk, other threads or the log.
 
-import ClusterStatus
-import Keyspace
 import Logging
 import NodeBasics
 import NodeCore

@@ -4,7 +4,6 @@
 import ClusterConfig
 import Logging
 import NIOConcurrencyHelpers
-import NIOCore
 import NodeCore
 import Replica
 import Requests

@@ -1,6 +1,5 @@
 // Gives a reactor's core and its dispatchers what they ask of the node and the event loop.
 
-import Bytes
 import ClusterConfig
 import ClusterStatus
 import Commands
@@ -17,7 +16,6 @@ import Requests
 import Routing
 import Scripting
 import StateMachine
-import Transport
 
 extension Reactor: ReactorHost {
     // MARK: Requests

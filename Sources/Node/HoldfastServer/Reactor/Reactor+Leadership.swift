@@ -1,17 +1,12 @@
 // Publishes the state of a reactor's groups, and reports changes of leadership and level.
 
-import Bytes
-import ClusterConfig
-import Fitness
 import Keyspace
 import Logging
-import NIOConcurrencyHelpers
 import NIOCore
 import NodeCore
 import NodeStorage
 import RaftCore
 import Replica
-import Requests
 import Routing
 import StateMachine
 

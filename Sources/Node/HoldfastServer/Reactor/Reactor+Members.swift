@@ -1,11 +1,8 @@
 // Handles the notices of other nodes, and passes an operator's membership changes to the groups.
 
-import Bytes
 import ClusterConfig
 import Fitness
 import HoldfastWire
-import Keyspace
-import LogStore
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -127,7 +124,7 @@ extension Reactor {
             )
         case .allAgree:
             node.snapshots.perform {
-                do throws(LogStoreError) {
+                do {
                     try agreement.finish()
                 } catch {
                     fatal(.disk("\(error)"))
@@ -217,11 +214,8 @@ extension Reactor {
 
     /// Passes a change to its group, here or on the reactor that owns it.
     func submit(_ request: ChangeRequest) {
-        let owner = core.directory[request.group].reactor
-        guard owner == index else {
-            let other = reactors[owner]
-            return other.loop.execute { other.submit(request) }
-        }
+        let owner = reactors[core.directory[request.group].reactor]
+        guard owner === self else { return owner.loop.execute { owner.submit(request) } }
         let group = core[request.group]
         if case .place(let wanted) = request.change, let error = refusal(of: wanted, group) {
             return core.send(RESPValue(error), to: request.target)

@@ -1,7 +1,6 @@
 // Measures the process for the `MemoryGovernor`, and executes the permissions that need a socket,
 // a thread or the allocator.
 
-import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeCore

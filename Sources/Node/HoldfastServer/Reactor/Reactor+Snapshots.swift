@@ -1,7 +1,6 @@
 // Passes snapshot I/O from a reactor's Raft groups to `SnapshotThread`, and delivers the results
 // back to the replicas on the reactor's event loop.
 
-import ClusterConfig
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeCore
@@ -10,7 +9,7 @@ import RaftCore
 import Replica
 import StateMachine
 
-extension Reactor {
+extension Reactor: GroupOwner {
     /// Submits the group's pending work: a snapshot to write, and chunks to read or to store.
     func startSnapshotJobs(_ group: LocalGroup) {
         for snapshot in group.effects.snapshotsToWrite {

@@ -10,11 +10,6 @@
 // It must never block.
 
 import ClusterConfig
-import Commands
-import Fitness
-import HoldfastWire
-import Keyspace
-import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NodeBasics
@@ -23,8 +18,6 @@ import NodeStorage
 import RaftCore
 import Replica
 import Requests
-import Routing
-import StateMachine
 
 /// Sendable because it is confined to `loop`: see the file header.
 final class Reactor: @unchecked Sendable {
@@ -57,7 +50,6 @@ final class Reactor: @unchecked Sendable {
     /// The membership changes that their groups have yet to answer.
     var changes: [ChangeToken: ChangeRequest] = [:]
     var lastChangeToken: UInt64 = 0
-    /// The backups that wait for a snapshot.
     var backups: [GroupID: [BackupWaiter]] = [:]
     /// The groups that were fetching lost log entries from other nodes at the last check.
     var repairingGroups: Set<GroupID> = []

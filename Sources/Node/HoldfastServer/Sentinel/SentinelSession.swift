@@ -4,12 +4,9 @@
 // The port needs no login, because several clients cannot give it one. So it must never reach a
 // group, check a password, or reveal more than addresses.
 
-import Bytes
-import ClusterConfig
 import Commands
 import HoldfastWire
 import Keyspace
-import NIOCore
 
 /// What the Sentinel port reports to one client.
 struct SentinelView {

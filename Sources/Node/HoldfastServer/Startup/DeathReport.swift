@@ -6,7 +6,6 @@
 // It must never log a part of a command: that is users' data.
 
 import ClusterConfig
-import LogStore
 import Logging
 import NodeData
 import NodeStorage

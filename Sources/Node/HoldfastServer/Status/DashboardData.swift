@@ -3,11 +3,8 @@
 import Bytes
 import ClusterConfig
 import ClusterStatus
-import Commands
 import HttpPort
 import NIOConcurrencyHelpers
-import RaftCore
-import StateMachine
 
 extension NodeContext {
     /// The members of the cluster or, until they are known, the nodes of the configuration.

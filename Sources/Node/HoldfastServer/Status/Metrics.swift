@@ -2,7 +2,6 @@
 // alert rules and dashboards depend on them.
 
 import Bytes
-import ClusterConfig
 import ClusterStatus
 import Fitness
 import HttpPort
@@ -11,7 +10,6 @@ import NodeCore
 import RaftCore
 import Replica
 import StateMachine
-import Synchronization
 
 struct Metrics {
     private let node: NodeContext
@@ -28,7 +26,7 @@ struct Metrics {
         writeSessions()
         writeApplications()
         writeGroups()
-        write(ProcessStatistics.read())
+        write(ProcessStatistics())
     }
 
     var text: String { output.text }

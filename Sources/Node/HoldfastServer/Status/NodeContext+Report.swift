@@ -19,7 +19,6 @@ import Synchronization
 import Transport
 
 extension NodeContext {
-    static let version = Release.version
 
     func report() -> NodeReport {
         let now = MonotonicClock.now()
@@ -27,7 +26,7 @@ extension NodeContext {
         report.name = localNode.name
         report.id = id.rawValue
         report.address = "\(localNode.host):\(localNode.clusterPort)"
-        report.version = Self.version
+        report.version = Release.version
         report.clusterID = configuration.cluster.text
         report.uptimeSeconds = uptimeSeconds
         report.uptimeMilliseconds = now.milliseconds(since: startedAt)
@@ -135,10 +134,8 @@ extension NodeContext {
             report.errors.merge(counts.errors, uniquingKeysWith: +)
             // Each reactor has its own connection; report the slowest.
             for (peer, time) in counts.roundTrips {
-                report.roundTrips[peer.rawValue] = max(
-                    report.roundTrips[peer.rawValue] ?? 0,
-                    time
-                )
+                let slowest = max(report.roundTrips[peer.rawValue] ?? 0, time)
+                report.roundTrips[peer.rawValue] = slowest
             }
         }
     }

@@ -2,7 +2,6 @@
 // serves clients.
 
 import Bytes
-import ClusterConfig
 import ClusterStatus
 import HttpPort
 import NIOConcurrencyHelpers

@@ -5,6 +5,7 @@
 // combines the meters.
 
 import ClusterStatus
+import Commands
 import HoldfastWire
 import NIOConcurrencyHelpers
 import RaftCore
@@ -13,15 +14,6 @@ import StateMachine
 
 /// The measurements of one reactor since startup.
 final class ReactorMeter: Sendable {
-    /// The statistics of one command, as in `INFO commandstats`.
-    struct CommandStatistics: Sendable {
-        /// The number of requests rejected without being executed (see `rejectionWords`).
-        var rejections: UInt64 = 0
-        /// The number of requests with any other error, except those counted by `recordError`.
-        var failures: UInt64 = 0
-        /// The time from arrival to reply. Includes failures, but not rejections.
-        var latency = Histogram()
-    }
 
     /// A user within an application. An operator may work in several.
     struct Account: Hashable, Sendable {
@@ -36,7 +28,7 @@ final class ReactorMeter: Sendable {
         /// In the order in which they have first sent a request.
         var users: [(account: Account, counts: UserLoad.Counts)] = []
         /// The statistics of each command, in the order of `CommandTable.names`.
-        var commands: [CommandStatistics]
+        var commands = CommandTable.names.map { CommandReport(name: $0) }
         /// The number of answered requests, except those counted by `recordError`.
         var answered: UInt64 = 0
         /// The latency of requests that read keys or sessions.
@@ -58,12 +50,7 @@ final class ReactorMeter: Sendable {
     /// client has not logged in, or it has no permission.
     private static let rejectionWords: Set = ["MOVED", "NOAUTH", "NOPERM"]
 
-    let counts: NIOLockedValueBox<Counts>
-
-    init(commandCount: Int) {
-        let commands = Array(repeating: CommandStatistics(), count: commandCount)
-        counts = NIOLockedValueBox(Counts(commands: commands))
-    }
+    let counts = NIOLockedValueBox(Counts())
 
     /// Returns the position of a new account in `Counts.users`.
     func add(_ account: Account) -> Int {
@@ -99,7 +86,7 @@ final class ReactorMeter: Sendable {
             } else {
                 counts.users[account].counts.add(microseconds, isError: false)
             }
-            counts.commands[command].latency.add(microseconds: microseconds)
+            counts.commands[command].times.add(microseconds: microseconds)
             switch kind {
             case .read: counts.readLatency.add(microseconds: microseconds)
             case .write: counts.writeLatency.add(microseconds: microseconds)

@@ -12,7 +12,6 @@ import HttpPort
 import NIOCore
 import NIOPosix
 import NodeCore
-import RaftCore
 import Replica
 import Routing
 import StateMachine

@@ -23,11 +23,8 @@ package final class ServiceManager: Sendable {
     private let address: String?
     /// The microseconds after which systemd kills a silent node; `nil` if it does not.
     let watchdogMicroseconds: UInt64?
-    private let logger: Logger?
+    private let logger: Logger
     private let state = NIOLockedValueBox(State())
-
-    /// No service manager.
-    static let absent = ServiceManager({ _ in nil }, nil)
 
     /// Takes systemd's variables out of the environment, so that no keys command inherits them.
     /// Call this before other threads can read the environment.
@@ -37,7 +34,7 @@ package final class ServiceManager: Sendable {
         return manager
     }
 
-    init(_ variable: (String) -> String?, _ logger: Logger?) {
+    init(_ variable: (String) -> String?, _ logger: Logger) {
         address = variable("NOTIFY_SOCKET").flatMap { $0.isEmpty ? nil : $0 }
         let isWatched = variable("WATCHDOG_PID").map { $0 == "\(getpid())" } ?? true
         let interval = variable("WATCHDOG_USEC").flatMap { UInt64($0) }
@@ -95,7 +92,7 @@ package final class ServiceManager: Sendable {
             return code != 0 && !state.hasFailed
         }
         guard isNewFailure else { return }
-        logger?.warning(
+        logger.warning(
             "cannot notify the service manager",
             metadata: ["socket": "\(address)", "reason": "\(String(cString: strerror(code)))"]
         )

@@ -3,57 +3,33 @@
 // Unlike in Redis, an entry does not contain the request's arguments: keys, values and session ids
 // are secret. It has the slot and the size of the request instead.
 
-import Keyspace
+import HoldfastWire
 import NIOConcurrencyHelpers
-import RaftCore
-import Replica
-import Requests
 import StateMachine
 
-/// An entry of the slow log: a request that took at least `Limits.slowLogThreshold` microseconds.
-struct SlowRequest: Sendable {
-    /// The entry's number, assigned by `SlowLog.add`.
-    var id: Int64 = 0
-    /// The time of day of the reply.
-    var answeredAt: HostTime
-    /// The time from the request's arrival to its reply.
-    var durationMicroseconds: UInt64
-    /// The command's name.
-    var command: String
-    /// The slot of the key or session, if the request has one.
-    var slot: UInt16?
-    var requestBytes: Int
-    /// The client's IP address and port, as `address:port`.
-    var clientAddress: String
-    /// The name that the client set for its connection; empty if it set none.
-    var clientName: [UInt8]
-    var user: ArraySlice<UInt8>
-    var application: ApplicationID
-}
-
-/// The latest slow requests, at most `Limits.slowRequestsKept`.
+/// The latest requests that took at least `Limits.slowLogThreshold` microseconds.
 final class SlowLog: Sendable {
+    typealias Entry = (reply: RESPValue, application: ApplicationID)
+
     private struct State {
-        var requests: [SlowRequest] = []
+        var entries: [Entry] = []
         var nextID: Int64 = 0
     }
 
     private let state = NIOLockedValueBox(State())
 
     /// The entries, the newest first.
-    var requests: [SlowRequest] { state.withLockedValue { $0.requests } }
+    var entries: [Entry] { state.withLockedValue { $0.entries } }
 
-    /// Adds an entry with the next id. Drops the oldest entry if the log is full.
-    func add(_ request: SlowRequest) {
+    /// Adds an entry of the next id and these fields. Drops the oldest entry if the log is full.
+    func add(_ fields: [RESPValue], in application: ApplicationID) {
         state.withLockedValue { state in
-            var request = request
-            request.id = state.nextID
+            state.entries.insert((.array([.integer(state.nextID)] + fields), application), at: 0)
             state.nextID += 1
-            state.requests.insert(request, at: 0)
-            if state.requests.count > Limits.slowRequestsKept { state.requests.removeLast() }
+            if state.entries.count > Limits.slowRequestsKept { state.entries.removeLast() }
         }
     }
 
     /// Removes all entries. As in Redis, the ids do not restart at zero.
-    func removeAll() { state.withLockedValue { $0.requests = [] } }
+    func removeAll() { state.withLockedValue { $0.entries = [] } }
 }

@@ -8,7 +8,6 @@ import NIOConcurrencyHelpers
 import NodeBasics
 import PeerWire
 import RaftCore
-import Replica
 import Routing
 import StateMachine
 

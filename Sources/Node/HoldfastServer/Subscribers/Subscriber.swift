@@ -46,8 +46,7 @@ struct Subscriptions {
     }
 
     fileprivate mutating func takeAll(arePatterns: Bool) -> Set<Topic> {
-        defer { self[arePatterns: arePatterns] = Topics() }
-        return self[arePatterns: arePatterns].all
+        exchange(&self[arePatterns: arePatterns], with: Topics()).all
     }
 }
 

@@ -98,7 +98,6 @@ struct Subscribers: Sendable {
         if tables[application]?.clients.isEmpty == true { tables[application] = nil }
     }
 
-    /// Returns the subscriptions that match a channel.
     func audiences(of channel: ArraySlice<UInt8>, in application: ApplicationID) -> [Audience] {
         guard let table = tables[application] else { return [] }
         let matching = table.patterns.filter { $0.value.matches(channel) }.keys

@@ -2,7 +2,6 @@
 // The first Raft group (group 0) records them. A running node sends it at most one report a minute,
 // so that unauthenticated clients cannot cause a flood of writes or events.
 
-import Bytes
 import ClusterConfig
 import ClusterStatus
 import HoldfastWire

@@ -3,10 +3,8 @@
 // "The cluster's keys" are the secret keys that all nodes share. Nodes and the operator's tool log
 // in by proving that they have them (`Transport/TLS/Login.swift`).
 
-import Bytes
 import ClusterConfig
 import Logging
-import NIOCore
 import NodeCore
 import RaftCore
 import Replica

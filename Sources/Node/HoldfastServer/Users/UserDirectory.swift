@@ -2,7 +2,6 @@
 // group 0 stores the users, and its reactor updates the copy. A verifier is a stored password hash;
 // a "slow" verifier is deliberately expensive to check (`PasswordVerifier`).
 
-import Commands
 import HttpPort
 import NIOConcurrencyHelpers
 import NIOCore

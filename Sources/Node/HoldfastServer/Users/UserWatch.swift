@@ -2,7 +2,6 @@
 // then its stage is `starting`, which delays requests. The node asks the first group's leader
 // for its last index, and waits until that entry is committed and applied locally.
 
-import ClusterConfig
 import ClusterStatus
 import NIOCore
 import NodeCore
@@ -52,12 +51,10 @@ struct UserWatch {
 
     /// Waits until the entry is applied here. Returns `false` if the task is cancelled.
     private func waitUntilApplied(_ index: UInt64) async -> Bool {
-        while !Task.isCancelled {
-            let applied = context.board.snapshot().first?.applied.rawValue ?? 0
-            if applied >= index { return true }
-            try? await Task.sleep(for: Self.interval)
+        while context.board.snapshot()[0].applied.rawValue < index {
+            guard (try? await Task.sleep(for: Self.interval)) != nil else { return false }
         }
-        return false
+        return !Task.isCancelled
     }
 
     private func finish() {

@@ -3,7 +3,6 @@
 // the refresh gets. That cookie also has the public key, because a refresh's proof lacks it, and
 // the cluster stores only its hash.
 
-import Bytes
 import ClusterConfig
 import ClusterStatus
 import Commands
@@ -32,7 +31,7 @@ struct BoundCookies: TokenRequest {
         token = try Self.cookie(gateway.cookie, of: request)
         guard let (proof, text) = try Self.proof(in: request), let point = proof.key,
             proof.answers(SystemSecrets().challenge(of: token))
-        else { throw HttpReply(.badRequest, "send a proof with a jwk and the login's challenge\n") }
+        else { throw HttpReply(.badRequest, "send a proof with a jwk and the login's challenge") }
         key = Base64URL.encode(point)
         command = .words("SESSION", "BIND") + [token] + Array.words("JWS") + [text]
     }
@@ -55,13 +54,12 @@ struct BoundCookies: TokenRequest {
             let (secret, name) = try Self.cookie(Self.refreshCookie, of: request)[...].cut(at: "~"),
             RefreshSecret(parsing: secret) != nil, let point = Base64URL.decode(name),
             point.count == 65
-        else { throw HttpReply(.unauthorized, "unknown\n") }
+        else { throw HttpReply(.unauthorized, "unknown") }
         (token, key) = (Array(secret), Base64URL.encode(point))
         let challenge = SystemSecrets().challenge(of: token)
         guard let (proof, text) = try Self.proof(in: request), proof.answers(challenge) else {
-            var reply = HttpReply(.forbidden, "sign this challenge\n")
-            reply.headers = [Self.header(challenge, identifier)]
-            throw reply
+            let header = Self.header(challenge, identifier)
+            throw HttpReply(.forbidden, "sign this challenge", headers: [header])
         }
         let options =
             Array.words("KEY", key, "JWS") + [text] + request.clientOptions(behind: gateway)
@@ -72,7 +70,7 @@ struct BoundCookies: TokenRequest {
     {
         let values = Set(request.cookies(named: name))
         guard values.count == 1, let value = values.first else {
-            throw HttpReply(.unauthorized, "the request needs exactly one cookie \(name)\n")
+            throw HttpReply(.unauthorized, "the request needs exactly one cookie \(name)")
         }
         return Array(value)
     }
@@ -83,10 +81,10 @@ struct BoundCookies: TokenRequest {
         guard let text = texts.first else { return nil }
         let proof: DeviceProof
         do { proof = try DeviceProof(parsing: text) } catch {
-            throw HttpReply(.badRequest, error.message + "\n")
+            throw HttpReply(.badRequest, error.message)
         }
         guard texts.count == 1, proof.kind == .dbsc else {
-            throw HttpReply(.badRequest, "send one proof of the type dbsc+jwt\n")
+            throw HttpReply(.badRequest, "send one proof of the type dbsc+jwt")
         }
         return (proof, Array(text))
     }
@@ -99,11 +97,11 @@ struct BoundCookies: TokenRequest {
         if let error = result.asError,
             [.forgedProof, .notBindable].contains(error)
         {
-            return HttpReply(.badRequest, error.message + "\n")
+            return HttpReply(.badRequest, error.message)
         }
         let fields = ReplyFields(result)
         // The cookies stay: they may be those of a later login in this browser.
-        if let status = fields.text("status") { return HttpReply(.unauthorized, status + "\n") }
+        if let status = fields.text("status") { return HttpReply(.unauthorized, status) }
         guard let pair = TokenPair(fields) else { return .later(result) }
         // With any other attribute, Chromium takes the cookies but never refreshes them.
         let scope = attributes(["Domain", "Path", "Secure", "HttpOnly", "SameSite"])

@@ -12,11 +12,9 @@
 
 import Bytes
 import ClusterConfig
-import ClusterStatus
 import Commands
 import HoldfastWire
 import NIOConcurrencyHelpers
-import NIOCore
 import NodeBasics
 import RaftCore
 
@@ -161,9 +159,7 @@ extension HttpReply: Error {
     /// Returns a reply after which a client keeps its tokens. It is no JSON: some libraries take
     /// each object with `error` as final, and others each object without it as new tokens.
     static func later(_ reason: String, _ status: HttpStatus = .serviceUnavailable) -> HttpReply {
-        var reply = HttpReply(status, reason + "\n")
-        reply.headers = [("Retry-After", "1")]
-        return reply
+        HttpReply(status, reason, headers: [("Retry-After", "1")])
     }
 
     /// The text of an error may name nodes, so only its code leaves the cluster.
