@@ -57,14 +57,14 @@ extension AuditEvent {
             id: try map.text("id"),
             kind: try map.text("kind"),
             at: try map.time("at"),
-            handle: map.has("handle") ? try map.text("handle") : nil,
+            handle: try map.textIfPresent("handle"),
             subject: try map.text("subject"),
             reason: try map.text("reason"),
             by: try map.text("by"),
             ip: try map.text("ip"),
-            successor: map.has("successor") ? try map.text("successor") : nil,
+            successor: try map.textIfPresent("successor"),
             count: map.has("count") ? try map.number("count") : 0,
-            application: map.has("app") ? try map.text("app") : nil
+            application: try map.textIfPresent("app")
         )
     }
 }

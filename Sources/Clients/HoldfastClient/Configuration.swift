@@ -87,7 +87,6 @@ extension HoldfastClient {
 }
 
 extension HoldfastClient.Configuration {
-    /// The duration settings.
     static var durationSettings: [(name: String, path: WritableKeyPath<Self, Duration>)] {
         [
             ("deadline", \.deadline), ("connectTimeout", \.connectTimeout),

@@ -224,7 +224,6 @@ extension Response {
     }
 }
 
-/// A handler's error, with the cookies for its response.
 private struct ErrorWithCookie: HTTPResponseError {
     let error: any Error
     let cookies: [Cookie]

@@ -5,13 +5,9 @@
 // It must never: read a clock, or answer a session, value or policy command differently from a
 // cluster. Commands about nodes and backups get an error.
 
-import Commands
 public import HoldfastClient
-import HoldfastWire
 import Keyspace
 import NIOConcurrencyHelpers
-import NIOCore
-import StateMachine
 
 /// An in-memory session store for tests.
 ///

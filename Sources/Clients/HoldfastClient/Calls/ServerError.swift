@@ -2,7 +2,6 @@
 //
 // An error with an unknown prefix counts as a refusal, so the client does not retry it.
 
-import Bytes
 import HoldfastWire
 
 /// The meaning of an error reply for the retry logic.

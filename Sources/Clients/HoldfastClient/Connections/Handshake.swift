@@ -1,8 +1,6 @@
 // Checks the replies with which a node opens a connection, and recognizes the refusals that another
 // attempt would meet again: a wrong login, and a node of another cluster.
 
-import HoldfastWire
-
 enum Handshake {
     /// The request whose reply has the node's cluster id. HELLO's reply lacks it.
     static let infoCommand = ["INFO", "holdfast"]

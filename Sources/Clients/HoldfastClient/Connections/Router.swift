@@ -3,7 +3,6 @@
 // An attempt goes to the leader of its slot. If the leader is unknown or unreachable, the attempt
 // goes to another node, which redirects it. The router's lock must never be held during I/O.
 
-import HoldfastWire
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore

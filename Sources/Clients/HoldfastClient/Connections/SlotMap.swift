@@ -12,7 +12,6 @@ struct SlotMap: Sendable {
 
     private static let noNode = UInt16.max
 
-    /// Creates an empty map.
     init() { leaders = Array(repeating: Self.noNode, count: HashSlot.count) }
 
     /// Reads a CLUSTER SLOTS reply: an array of `[start, end, [host, port, …], …]` of which only

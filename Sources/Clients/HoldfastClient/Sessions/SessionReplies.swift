@@ -39,9 +39,13 @@ struct ReplyMap {
         Timestamp(millisecondsSince1970: try number(name))
     }
 
+    /// Returns `nil` if the server has omitted the entry.
+    func textIfPresent(_ name: String) throws(HoldfastError) -> String? {
+        has(name) ? try text(name) : nil
+    }
+
     func optionalTime(_ name: String) throws(HoldfastError) -> Timestamp? {
-        if case .null = entries[name] { return nil }
-        return try time(name)
+        entries[name] == .null ? nil : try time(name)
     }
 
     func handle(_ name: String = "handle") throws(HoldfastError) -> SessionHandle {
@@ -53,13 +57,11 @@ struct ReplyMap {
     }
 
     func optionalText(_ name: String) throws(HoldfastError) -> String? {
-        if case .null = entries[name] { return nil }
-        return try text(name)
+        entries[name] == .null ? nil : try text(name)
     }
 
     func optionalSeconds(_ name: String) throws(HoldfastError) -> Duration? {
-        if case .null = entries[name] { return nil }
-        return .seconds(try number(name))
+        entries[name] == .null ? nil : .seconds(try number(name))
     }
 
     func choice<Choice: RawRepresentable<String>>(
@@ -148,12 +150,10 @@ extension Validation {
                     assurance: Int(clamping: try map.number("aal")),
                     exactFields: try map.fields(),
                     mustRotate: map.has("rotate"),
-                    differences: map.has("mismatch")
-                        ? Mismatch.parts(try map.text("mismatch")) : [],
-                    methods: map.has("amr") ? try map.text("amr") : "",
+                    differences: Mismatch.parts(try map.textIfPresent("mismatch") ?? ""),
+                    methods: try map.textIfPresent("amr") ?? "",
                     tokenExpiresAt: map.has("id-expires-at") ? try map.time("id-expires-at") : nil,
-                    placeAlert: map.has("places")
-                        ? ValidSession.PlaceAlert(rawValue: try map.text("places")) : nil
+                    placeAlert: try map.textIfPresent("places").map(ValidSession.PlaceAlert.init)
                 )
             )
         case "expired": self = .expired
@@ -213,11 +213,10 @@ extension SessionInfo {
             device: try map.text("device"),
             assurance: Int(clamping: try map.number("aal")),
             policy: try map.text("policy"),
-            methods: map.has("amr") ? try map.text("amr") : "",
-            lastIP: map.has("last-ip") ? try map.text("last-ip") : nil,
-            lastPlace: map.has("last-place") ? try map.text("last-place") : nil,
-            placeAlert: map.has("places")
-                ? ValidSession.PlaceAlert(rawValue: try map.text("places")) : nil,
+            methods: try map.textIfPresent("amr") ?? "",
+            lastIP: try map.textIfPresent("last-ip"),
+            lastPlace: try map.textIfPresent("last-place"),
+            placeAlert: try map.textIfPresent("places").map(ValidSession.PlaceAlert.init),
             isAttached: map.has("attached"),
             parent: map.has("parent") ? try map.handle("parent") : nil,
             fields: try map.fields().dictionary

@@ -1,6 +1,5 @@
 // Ties long-lived work, such as a WebSocket, to the life of a session.
 
-import Bytes
 import HoldfastWire
 import NIOConcurrencyHelpers
 

@@ -6,7 +6,6 @@
 // was read; otherwise the update starts again.
 
 extension Sessions {
-    /// Maximum number of attempts of an update.
     private static let updateAttemptsMax = 8
 
     /// Creates a session with attributes. Their JSON must be an object: each property becomes a
@@ -102,12 +101,14 @@ extension Sessions {
             let before = try FieldCoding.fields(of: attributes)
             change(&attributes)
             let after = try FieldCoding.fields(of: attributes)
-            let writes = Self.fieldsToWrite(
-                before: before,
-                after: after,
-                stored: stored,
-                hasInitial: !defaults.isEmpty
-            )
+            var writes = after.filter { before[$0.key] != $0.value }
+            // JSON omits a property that became `nil`. Empty its field, which readers then ignore.
+            for name in before.keys where after[name] == nil { writes[name] = [] }
+            // Store the defaults too, so that a client without them can decode the attributes. An
+            // initial value is stored even without a change: the next request may pass another one.
+            if !writes.isEmpty || !defaults.isEmpty {
+                writes.merge(after.filter { stored[$0.key, default: []].isEmpty }) { new, _ in new }
+            }
             if writes.isEmpty { return (attributes, session) }
             do throws(HoldfastError) {
                 let version = try await set(
@@ -131,28 +132,6 @@ extension Sessions {
         }
     }
 
-    /// Returns the fields that the caller changed, and those that the session lacks.
-    ///
-    /// - Parameters:
-    ///   - before: The encoded attributes before the caller's change, defaults included.
-    ///   - after: The encoded attributes after the change.
-    ///   - stored: The fields that the session has.
-    ///   - hasInitial: Whether an initial value supplied the defaults. If so, they are written even
-    ///     if nothing changed, because the next request may pass a different initial value.
-    private static func fieldsToWrite(
-        before: [String: [UInt8]],
-        after: [String: [UInt8]],
-        stored: [String: [UInt8]],
-        hasInitial: Bool
-    ) -> [String: [UInt8]] {
-        var changed = after.filter { before[$0.key] != $0.value }
-        // JSON omits a property that became `nil`. Empty its field, which readers then ignore.
-        for name in before.keys where after[name] == nil { changed[name] = [] }
-        if changed.isEmpty, !hasInitial { return [:] }
-        // Store the defaults too, so that a client without them can decode the attributes.
-        let missing = after.filter { stored[$0.key, default: []].isEmpty }
-        return missing.merging(changed) { $1 }
-    }
 }
 
 extension ValidSession {

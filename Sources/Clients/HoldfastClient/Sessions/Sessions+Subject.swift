@@ -1,8 +1,6 @@
 // Calls on the sessions of one subject: pages of its list, the end of one of its devices, fields
 // in all of them, its history, and its erasure.
 
-import HoldfastWire
-
 extension Sessions {
     /// A part of a subject's sessions.
     public struct Page: Hashable, Sendable {
