@@ -3,6 +3,7 @@
 import Bytes
 import Foundation
 import HoldfastAdmin
+import NodeBasics
 import TestKit
 import Testing
 
@@ -191,13 +192,13 @@ struct AuditTrailTests {
         try withDirectory { directory in
             let path = directory + "/audit.log"
             let trail = try AuditTrail(path, bytesMax: 1_000, from: "0")
-            #expect(throws: AuditTrail.Failure.self) {
+            #expect(throws: FatalReason.self) {
                 try AuditTrail(path, bytesMax: 1_000, from: "0")
             }
             try trail.add([event(0)], cursor: "1")
             let other = directory + "/notes"
             try "my notes\n".write(toFile: other, atomically: true, encoding: .utf8)
-            #expect(throws: AuditTrail.Failure.self) {
+            #expect(throws: FatalReason.self) {
                 try AuditTrail(other, bytesMax: 1_000, from: "0")
             }
             #expect(try String(contentsOfFile: other, encoding: .utf8) == "my notes\n")

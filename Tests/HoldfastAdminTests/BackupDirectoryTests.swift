@@ -170,7 +170,7 @@ final class BackupDirectoryTests {
         #expect(try open().doubt(at: now)?.contains(parts[2]) == true)
         #expect(try open().ends[0].index == LogIndex(1))
         let foreign = try log(1, of: other)
-        #expect(try "\(#require(throws: StartError.self) { try open() })".contains(foreign))
+        #expect(try "\(#require(throws: FatalReason.self) { try open() })".contains(foreign))
     }
 
     @Test(

@@ -35,7 +35,7 @@ struct InvitationTests {
                     let parsed = try Invitation(parsing: String(decoding: text, as: UTF8.self))
                     #expect(parsed == invitation)
                 } catch {
-                    #expect(error.reason.exitCode == 65)
+                    #expect(error.exitCode == 65)
                 }
             }
         }
@@ -82,7 +82,7 @@ struct InvitationTests {
 
     @Test("a member's host is not added again")
     func member() {
-        #expect(throws: SetupError.self) {
+        #expect(throws: FatalReason.self) {
             try changed(Self.file) {
                 _ = try $0.add(host: "10.0.0.1", name: nil, zone: nil, data: nil)
             }

@@ -69,11 +69,11 @@ final class NewClusterTests {
         ] as [(Int?, [String], String)]
     )
     func wrongPlacement(replicas: Int?, zones: [String], hint: String) {
-        let error = #expect(throws: SetupError.self) {
+        let error = #expect(throws: FatalReason.self) {
             try NewCluster(hosts: ["x", "y", "z"], replicas: replicas, zones: zones)
                 .write(to: self.directory)
         }
-        #expect(error?.reason.message.contains(hint) == true, "\(error?.reason.message ?? "")")
+        #expect(error?.message.contains(hint) == true, "\(error?.message ?? "")")
         #expect(!FileManager.default.fileExists(atPath: directory))
     }
 
@@ -97,11 +97,11 @@ final class NewClusterTests {
         try NewCluster.createDirectory(directory)
         try "old".write(toFile: "\(directory)/\(name)", atomically: false, encoding: .utf8)
         let before = try filesBelow(directory)
-        let error = #expect(throws: SetupError.self) {
+        let error = #expect(throws: FatalReason.self) {
             try NewCluster(hosts: ["db1"]).write(to: self.directory)
         }
-        #expect(error?.reason.exitCode == 73)
-        #expect(error?.reason.message.hasPrefix("\(directory)/\(name) exists") == true)
+        #expect(error?.exitCode == 73)
+        #expect(error?.message.hasPrefix("\(directory)/\(name) exists") == true)
         #expect(try filesBelow(directory) == before)
     }
 
@@ -120,11 +120,11 @@ final class NewClusterTests {
         ] as [([String], [String], String)]
     )
     func mistakes(hosts: [String], names: [String], hint: String) {
-        let error = #expect(throws: SetupError.self) {
+        let error = #expect(throws: FatalReason.self) {
             try NewCluster(hosts: hosts, names: names).write(to: self.directory)
         }
-        #expect(error?.reason.exitCode == 64)
-        #expect(error?.reason.message.contains(hint) == true, "\(error?.reason.message ?? "")")
+        #expect(error?.exitCode == 64)
+        #expect(error?.message.contains(hint) == true, "\(error?.message ?? "")")
         #expect(!FileManager.default.fileExists(atPath: directory))
     }
 }

@@ -5,6 +5,7 @@ import Foundation
 import HoldfastAdmin
 import HoldfastLookup
 import NIOCore
+import NodeBasics
 import TestKit
 import Testing
 import Transport
@@ -228,7 +229,7 @@ struct SyslogTests {
             do {
                 let trail = try SyslogTrail(path, SyslogMessage(from: "h"), from: "0")
                 try trail.add([event(1)], cursor: "1")
-                #expect(throws: AuditTrail.Failure.self) {
+                #expect(throws: FatalReason.self) {
                     try SyslogTrail(path, SyslogMessage(from: "h"), from: "0")
                 }
             }
@@ -244,7 +245,7 @@ struct SyslogTests {
                 guard trail == nil else { continue }
                 #expect(try Data(contentsOf: URL(fileURLWithPath: path)) == bytes)
             }
-            #expect(throws: AuditTrail.Failure.self) {
+            #expect(throws: FatalReason.self) {
                 try "my notes\n".write(toFile: path, atomically: true, encoding: .utf8)
                 _ = try SyslogTrail(path, SyslogMessage(from: "h"), from: "0")
             }

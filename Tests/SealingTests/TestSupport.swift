@@ -127,3 +127,11 @@ func leaks(of key: [UInt8], in texts: [String]) -> [String] {
         return traces.contains { text.contains($0) }
     }
 }
+
+extension SealedHead {
+    var encoded: [UInt8] {
+        var writer = ByteWriter(capacity: Self.byteCount)
+        write(to: &writer)
+        return writer.bytes
+    }
+}

@@ -59,7 +59,7 @@ package final class HttpServer: Sendable {
         _ ports: inout Ports,
         _ encryption: Encryption,
         on loops: MultiThreadedEventLoopGroup
-    ) async throws(StartError) {
+    ) async throws(FatalReason) {
         let listeners = try await ports.listenForHTTP(loops, encryption) { channel in
             try ReadBuffers.use(in: channel, bytesMax: Limits.httpSmallRequestBytes)
             try channel.pipeline.syncOperations.addHandler(HttpHandler(self, channel))

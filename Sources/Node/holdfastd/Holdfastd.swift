@@ -114,8 +114,8 @@ struct Holdfastd: AsyncParsableCommand {
         let service: HoldfastNode
         do {
             service = try await HoldfastNode.start(options, manager: manager, logger: logger)
-        } catch .reason(let reason) {
-            fatal(reason)
+        } catch {
+            fatal(error)
         }
         let group = ServiceGroup(
             services: [service, Reload(node: service, hangups: hangups)],
@@ -138,8 +138,8 @@ struct Holdfastd: AsyncParsableCommand {
             let lines = try await StartCheck(options, logger: logger).run()
             LogOutput.standardError.flush()
             for line in lines { print(line) }
-        } catch .reason(let reason) {
-            fatal(reason)
+        } catch {
+            fatal(error)
         }
     }
 

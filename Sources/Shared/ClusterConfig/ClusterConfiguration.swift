@@ -56,7 +56,6 @@ package struct ClusterConfiguration: Hashable, Sendable {
     }
 }
 
-/// A node and its addresses.
 package struct NodeConfiguration: Hashable, Sendable {
     /// The node's name for operators.
     package var name: String
@@ -199,7 +198,6 @@ package struct AtRest: Hashable, Sendable {
         self.seals = seals
     }
 
-    /// Reads the keys from their source.
     package func readKeys() throws(KeySourceError) -> SealingKeys {
         guard let source else { return .none }
         return SealingKeys(try source.read(), seals: seals)
@@ -208,11 +206,9 @@ package struct AtRest: Hashable, Sendable {
 
 /// Limits that a node imposes on its clients.
 package struct ServerLimits: Hashable, Sendable {
-    /// Maximum size of a value, in bytes.
     package var valueBytesMax = 1024 * 1024
     /// Maximum client connections across both RESP ports.
     package var clientsMax = 10_000
-    /// Maximum connections to the HTTP port.
     package var httpConnectionsMax = 16_384
     /// Maximum unanswered requests per connection. At this limit the node stops reading from the
     /// connection.

@@ -2,13 +2,13 @@
 // anything starts. Files, hosts and ports that the configuration names are checked when used.
 
 import Bytes
+import NodeBasics
 import RaftCore
 import Routing
 import Sealing
 import TextFiles
 
 extension ClusterConfiguration {
-    /// Reads the file at `path`.
     package init(path: String) throws(ConfigurationError) {
         try self.init(yaml: Self.read(path), file: path)
     }
@@ -125,14 +125,11 @@ extension ClusterConfiguration {
         }
         guard let text else { return nil }
         let digits = text.filter { $0 != "-" }
-        guard digits.utf8.count == 32, digits.allSatisfy(\.isHexDigit),
-            let high = UInt64(digits.prefix(16), radix: 16),
-            let low = UInt64(digits.suffix(16), radix: 16)
-        else {
+        guard digits.allSatisfy(\.isHexDigit), let id = ClusterID(text: digits) else {
             let verb = key.hasSuffix("-file") ? "name a file with" : "be"
             throw root.error(key, "must \(verb) 32 hexadecimal digits (hyphens allowed)")
         }
-        return ClusterID(high: high, low: low)
+        return id
     }
 
     private static func timing(_ root: inout YAMLMapping) throws(ConfigurationError) -> Timing {

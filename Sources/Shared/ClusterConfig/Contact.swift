@@ -19,18 +19,16 @@ extension NodeConfiguration {
 
     /// The node with only the settings that other nodes need: name, id, host and ports.
     package var address: NodeConfiguration {
-        var address = self
-        address.listen = nil
-        address.dataDirectory = nil
-        address.httpPort = nil
-        address.sentinelPort = nil
-        address.joins = false
-        address.zone = nil
-        address.leadsLast = false
-        return address
+        NodeConfiguration(
+            name: name,
+            id: id,
+            host: host,
+            clusterPort: clusterPort,
+            standalonePort: standalonePort,
+            peerPort: peerPort
+        )
     }
 
-    /// The contact text of this node.
     package var contact: String {
         "\(name) \(host) \(clusterPort) \(standalonePort) \(peerPort)"
     }
@@ -53,8 +51,7 @@ extension NodeConfiguration {
             host: fields[1],
             clusterPort: ports[0],
             standalonePort: ports[1],
-            peerPort: ports[2],
-            dataDirectory: nil
+            peerPort: ports[2]
         )
     }
 }

@@ -1,7 +1,5 @@
 // Names the settings in which two configurations differ, by their keys in the file.
 
-import Bytes
-import RaftCore
 import Sealing
 
 extension ClusterConfiguration {

@@ -2,7 +2,6 @@
 
 package import Sealing
 
-/// The encryption of connections.
 package struct Transport: Hashable, Sendable {
     /// What a port accepts.
     package enum Mode: String, CaseIterable, Hashable, Sendable {

@@ -4,7 +4,6 @@
 
 import TextFiles
 
-/// The keys and values of a YAML mapping.
 package struct YAMLMapping {
     let file: String
     /// The path of this mapping, for messages: "timing", "nodes[2]"; empty for the whole file.

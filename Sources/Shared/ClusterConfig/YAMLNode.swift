@@ -4,7 +4,6 @@
 import CYAML
 import TextFiles
 
-/// A value in a YAML document.
 struct YAMLNode {
     enum Value {
         case scalar(String, isNull: Bool)

@@ -5,7 +5,6 @@
 package import ClusterConfig
 import Fitness
 import HoldfastWire
-import NodeBasics
 import RaftCore
 import Transport
 
@@ -244,7 +243,6 @@ package struct ClusterStatus: Sendable {
         return responding.filter { $0.origin != mostCommon }
     }
 
-    /// Returns the group of a key.
     package func group(of key: String) -> Int {
         HashSlot.group(of: HashSlot.of(Array(key.utf8)), groupCount: groupCount)
     }

@@ -6,7 +6,6 @@ package import RaftCore
 
 /// One node's view of a group's members.
 package struct GroupMembers: Hashable, Sendable {
-    /// The number of the shard group.
     package var group: Int
     /// The reporting node's Raft role: `follower`, `preCandidate`, `candidate`, `leader` or
     /// `absent`.
@@ -14,7 +13,6 @@ package struct GroupMembers: Hashable, Sendable {
     package var term: UInt64
     /// The leader's id; 0 if the node knows of no leader.
     package var leader: UInt64
-    /// The node's commit index.
     package var commit: UInt64
     /// The index of the last entry in the node's log.
     package var last: UInt64

@@ -52,6 +52,13 @@ extension KnownCluster {
         throw denial ?? ProbeError(problems.joined(separator: "; "))
     }
 
+    /// `timeout` applies separately to connecting and to each reply.
+    package func connect(to node: NodeConfiguration, timeout: Duration = .seconds(5))
+        -> RESPConnection
+    {
+        RESPConnection(to: node, using: encryption, timeout: timeout)
+    }
+
     /// Throws unless the node answers, with its id and in this cluster. Call this before its other
     /// replies are used: they have no ids, and without TLS nothing else identifies a node.
     @discardableResult

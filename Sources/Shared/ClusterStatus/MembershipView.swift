@@ -4,7 +4,6 @@
 // gives no report.
 
 package import ClusterConfig
-import HoldfastWire
 package import RaftCore
 import Transport
 
@@ -110,7 +109,6 @@ package struct MembershipView: Sendable {
         }
     }
 
-    /// Returns the view without the reports of the nodes that have a problem in `status`.
     package func ignoringNodes(withProblemsIn status: ClusterStatus) -> MembershipView {
         var view = self
         view.reports = [:]

@@ -35,20 +35,16 @@ package struct ProbeError: Error, Hashable, CustomStringConvertible {
         if reply.message == TLSProblem.requiredMessage { cause = .distrust }
     }
 
-    /// Creates the error for a node that reports the cluster id `found`; `nil` if that is the
-    /// expected one, or either is unknown.
-    init?(clusterID found: String, expected: String?) {
-        guard let expected, !found.isEmpty, found != expected else { return nil }
-        cause = .otherCluster
-        description =
-            "belongs to cluster \(found), not to \(expected): check its address and 'cluster-id'"
-    }
-
     /// Creates the error for a report that is not from the node that was asked. A replacement often
     /// has the address of the old node.
     init?(about report: NodeReport, in cluster: ClusterID?) {
-        if let error = ProbeError(clusterID: report.clusterID, expected: cluster?.text) {
-            self = error
+        let found = report.clusterID
+        if let expected = cluster?.text, !found.isEmpty, found != expected {
+            let advice = "check its address and 'cluster-id'"
+            self.init(
+                "belongs to cluster \(found), not to \(expected): \(advice)",
+                cause: .otherCluster
+            )
         } else if let own = report.reportedID, own != report.id {
             self.init("id \(own) answers at the address of id \(report.id)")
         } else {

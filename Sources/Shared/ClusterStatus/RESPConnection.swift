@@ -5,7 +5,6 @@
 
 package import ClusterConfig
 import HoldfastLookup
-import HoldfastTLS
 package import HoldfastWire
 package import NIOCore
 import NIOPosix

@@ -5,11 +5,7 @@ package import Bytes
 import Fitness
 
 extension NodeReport {
-    package var json: JSON {
-        guard case .object(let state) = stateJSON, case .object(let counters) = countersJSON
-        else { return .null }
-        return .object(state + counters)
-    }
+    package var json: JSON { stateJSON + countersJSON }
 
     private var stateJSON: JSON {
         [
@@ -23,7 +19,7 @@ extension NodeReport {
             "clientsRefused": .number(clients.refused), "repairing": .number(repairing),
             "restored": .text(origin), "sessions": .number(sessions), "values": .number(values),
             "lastBackupSeconds": .number(lastBackup), "unfit": .text(ailment?.name),
-            "onProbation": .flag(isOnProbation), "badLinks": .list(badLinks.map { .text($0) }),
+            "onProbation": .flag(isOnProbation), "badLinks": .texts(badLinks),
             "storageFaults": .list(storageFaults.map { .text($0.rawValue) }),
             "residentBytes": .number(residentBytes),
             "roundTripMicroseconds": Self.json(roundTrips.map { ("\($0.key)", $0.value) }),
@@ -76,13 +72,10 @@ extension PendingUpgrade {
 extension ClusterStatus {
     package var json: JSON {
         let nodes: [JSON] = nodes.map { node in
-            guard case .object(let fields) = node.json else { return .null }
-            return .object(
-                fields + [
-                    ("leads", .number(leaderCount(of: node))), ("behind", .number(lag(of: node))),
-                    ("member", .flag(node.isMember)), ("outdated", .flag(node.isOutdated)),
-                ]
-            )
+            node.json + [
+                "leads": .number(leaderCount(of: node)), "behind": .number(lag(of: node)),
+                "member": .flag(node.isMember), "outdated": .flag(node.isOutdated),
+            ]
         }
         let groups: [JSON] = (0..<groupCount).map { group in
             let (voters, learners) = holders(of: group)

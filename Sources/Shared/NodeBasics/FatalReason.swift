@@ -2,8 +2,8 @@
 // operators can distinguish a failed disk from a wrong configuration. The codes follow sysexits.h
 // when possible.
 
-/// The reason why the process stops at once.
-package enum FatalReason: Sendable {
+/// The reason why the process must end. If a start throws it, parts of the node may still run.
+package enum FatalReason: Error, CustomStringConvertible {
     /// A flag or argument is invalid.
     case usage(String)
     /// Durable data in the data directory is missing or changed.
@@ -21,7 +21,6 @@ package enum FatalReason: Sendable {
     case refused(String)
     /// The disk failed; it is unknown which data reached it.
     case disk(String)
-    /// The configuration file is invalid.
     case configuration(String)
 
     package var exitCode: Int32 {
@@ -37,6 +36,8 @@ package enum FatalReason: Sendable {
         }
     }
 
+    package var description: String { message }
+
     package var message: String {
         switch self {
         case .usage(let text), .damage(let text), .unavailable(let text), .violation(let text),
@@ -45,10 +46,4 @@ package enum FatalReason: Sendable {
             text
         }
     }
-}
-
-/// The reason why a node did not start. Parts of the node may still be running, so the process must
-/// exit.
-package enum StartError: Error {
-    case reason(FatalReason)
 }

@@ -9,7 +9,6 @@
 import Glibc
 import TextFiles
 
-/// Reads and writes keys files.
 package enum KeyFile {
     /// Returns the ring in the file, which must be a regular file that `KeyFileAccess` allows.
     package static func read(_ path: String) throws(KeySourceError) -> KeyRing {

@@ -32,6 +32,5 @@ struct KeyFileAccess {
         }
     }
 
-    /// Whether the process can assign a file to `group`.
     func canAssignFile(to group: gid_t) -> Bool { isRoot || groups.contains(group) }
 }

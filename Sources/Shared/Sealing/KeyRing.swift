@@ -39,7 +39,6 @@ package struct KeyRing: Equatable, Sendable {
         self.init(Entry(.random(), created: created))
     }
 
-    /// Creates a ring of one key.
     init(_ entry: Entry) {
         self.init(unchecked: [entry], active: entry.id)
     }
@@ -65,7 +64,6 @@ package struct KeyRing: Equatable, Sendable {
         entries.allSatisfy { $0.secret.lockInMemory() } ? nil : String(cString: strerror(errno))
     }
 
-    /// Returns the key with this id, if the ring has it.
     func secret(_ id: KeyID) -> SecretKey? { entries.first { $0.id == id }?.secret }
 
     var activeSecret: SecretKey {

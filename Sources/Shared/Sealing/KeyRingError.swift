@@ -6,38 +6,23 @@
 package enum KeyRingError: Error, Hashable, Sendable {
     // Parsing errors.
 
-    /// The first line is not the header of a keys file.
     case missingHeader
-    /// This build does not know the format.
     case unknownFormat(UInt32)
-    /// The text exceeds the maximum size of a ring.
     case tooLong
-    /// The line is invalid.
     case invalidLine(Int)
-    /// The key does not match the id in its line.
     case keyIDMismatch(line: Int)
-    /// The key occurs in an earlier line, too.
     case repeatedKey(KeyID, line: Int)
-    /// More keys than a ring can have.
     case tooManyKeys
-    /// The active key is not among the keys.
     case activeMissing(KeyID)
-    /// The last line, with the checksum, is missing.
     case truncated
-    /// The line follows the one with the checksum.
     case textAfterChecksum(line: Int)
-    /// The checksum does not match the lines.
     case checksumMismatch
 
     // Modification errors.
 
-    /// The ring has no key with this id.
     case unknownKey(KeyID)
-    /// The active key cannot be removed.
     case isActive(KeyID)
-    /// The ring already has this key.
     case keyExists(KeyID)
-    /// The ring cannot have more keys.
     case full
 }
 

@@ -39,19 +39,14 @@ package enum CommandExitStatus: Hashable, Sendable {
 package enum KeySourceError: Error, Hashable, Sendable {
     // From a file.
 
-    /// The file does not exist.
     case missingFile(String)
     /// A directory, a pipe or, when writing, a link.
     case notAFile(String)
-    /// The owner is neither this process's user nor root.
     case otherOwner(String, owner: UInt32)
     /// Users other than the owner or an allowed group have access.
     case openToOthers(String, mode: UInt32)
-    /// This process's user has no read access.
     case notReadable(String, user: UInt32)
-    /// This process's user may not enter a directory on the way to the file.
     case closedDirectory(String, user: UInt32)
-    /// A call to the operating system failed.
     case io(call: String, path: String, reason: String)
     /// The file, or the output of the command, is not a valid ring.
     case unreadable(source: String, KeyRingError)
@@ -60,9 +55,7 @@ package enum KeySourceError: Error, Hashable, Sendable {
 
     /// The program is missing or empty, or an argument contains a zero byte.
     case noCommand
-    /// The command could not be started.
     case notStarted(command: String, reason: String)
-    /// The exit code was not 0.
     case failed(command: String, exitStatus: CommandExitStatus, errorOutput: String)
     /// The command exceeded the time limit and was killed.
     case timedOut(command: String, limit: Duration, errorOutput: String)

@@ -35,10 +35,4 @@ package struct SealedHead: Hashable, Sendable {
         writer.write(salt)
     }
 
-    /// The encoded head.
-    package var encoded: [UInt8] {
-        var writer = ByteWriter(capacity: Self.byteCount)
-        write(to: &writer)
-        return writer.bytes
-    }
 }

@@ -5,7 +5,6 @@ import HoldfastLookup
 package import NIOCore
 import NIOPosix
 
-/// Opens outgoing TCP connections.
 package enum Dialing {
     /// The default connect timeout. It is about one election with the default timing, because a
     /// node cannot wait much longer for a peer.

@@ -10,7 +10,6 @@
 
 package import ClusterConfig
 import Glibc
-import HoldfastLookup
 package import NodeBasics
 
 /// What a process can find out about its machine.
@@ -54,7 +53,7 @@ package enum NodeChoice {
     case noNode(problem: String, isTemporary: Bool)
 
     /// `option` is the value of `--node`.
-    package init(option: String?, in configuration: ClusterConfiguration) throws(StartError) {
+    package init(option: String?, in configuration: ClusterConfiguration) throws(FatalReason) {
         if let option {
             try self.init(named: option, by: "--node", in: configuration)
         } else if let name = getenv("HOLDFAST_NODE").map({ String(cString: $0) }), !name.isEmpty {
@@ -68,10 +67,10 @@ package enum NodeChoice {
         named name: String,
         by source: String,
         in configuration: ClusterConfiguration
-    ) throws(StartError) {
+    ) throws(FatalReason) {
         guard let node = configuration.node(named: name) else {
             let names = configuration.nodes.names
-            throw .reason(.usage("\(source) \(name) is not in the configuration; it has \(names)"))
+            throw .usage("\(source) \(name) is not in the configuration; it has \(names)")
         }
         self = .one(node, because: "named by \(source)")
     }
@@ -124,14 +123,14 @@ package enum NodeChoice {
     static let advice = "Name the node with --node or HOLDFAST_NODE"
 
     /// Returns the chosen node, or throws the reason why there is none.
-    package func require() throws(StartError) -> (node: NodeConfiguration, reason: String) {
+    package func require() throws(FatalReason) -> (node: NodeConfiguration, reason: String) {
         switch self {
         case .one(let node, let reason): return (node, reason)
-        case .several(_, let problem): throw .reason(.usage("\(problem). \(Self.advice)"))
+        case .several(_, let problem): throw .usage("\(problem). \(Self.advice)")
         case .noNode(let problem, let isTemporary):
             let text = "\(problem). \(Self.advice), or correct its 'host'"
             // A supervisor does not retry after wrong arguments, but DNS may only be late.
-            throw .reason(isTemporary ? .unavailable(text) : .usage(text))
+            throw isTemporary ? .unavailable(text) : .usage(text)
         }
     }
 }

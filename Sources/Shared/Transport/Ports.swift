@@ -14,7 +14,6 @@ package import NIOCore
 package import NIOPosix
 package import NodeBasics
 
-/// The sockets of a node's ports.
 package struct Ports {
     /// Maximum number of lookups, one second apart, of a host name that does not resolve to this
     /// machine. Five minutes is enough for a new container's DNS record to appear and for stale
@@ -50,7 +49,7 @@ package struct Ports {
         _ logger: Logger,
         lookup: HostLookup = .system,
         waiting: () -> Void = {}
-    ) async throws(StartError) -> Ports {
+    ) async throws(FatalReason) -> Ports {
         let host = node.listen ?? node.host
         var attempts = 0
         while true {
@@ -61,7 +60,7 @@ package struct Ports {
             } catch {
                 attempts += 1
                 guard error.isTemporary, !HostName.isAddress(host), attempts < lookupsMax else {
-                    throw .reason(.unavailable("\(node.name): \(error.text)"))
+                    throw .unavailable("\(node.name): \(error.text)")
                 }
                 if attempts % lookupsPerReport == 1 {
                     logger.warning(
@@ -93,6 +92,14 @@ package struct Ports {
         var sockets: [NIOBSDSocket.Handle] = []
         defer { for socket in sockets { Glibc.close(socket) } }
         return try lookup.addresses(host, 0).contains { bindSocket($0, into: &sockets) == 0 }
+    }
+
+    /// Whether a program listens on the port, at any IPv4 address. A node reports other conflicts.
+    package static func isInUse(_ port: Int) -> Bool {
+        var sockets: [NIOBSDSocket.Handle] = []
+        defer { for socket in sockets { Glibc.close(socket) } }
+        let any = try? SocketAddress(ipAddress: "0.0.0.0", port: port)
+        return any.map { bindSocket($0, into: &sockets) } == EADDRINUSE
     }
 
     /// Makes one attempt to bind all ports. If one fails, closes the others.
@@ -207,7 +214,7 @@ package struct Ports {
         standalone makeStandalone: @escaping MakeHandler,
         peer makePeer: @escaping MakeHandler,
         sentinel sentinels: (loop: any EventLoop, make: MakeHandler)
-    ) async throws(StartError) -> [any Channel] {
+    ) async throws(FatalReason) -> [any Channel] {
         var listeners: [any Channel] = []
         let ports: [([NIOBSDSocket.Handle], PortKind, MakeHandler, any EventLoopGroup)] = [
             (cluster, .clients, makeCluster, loops), (standalone, .clients, makeStandalone, loops),
@@ -228,7 +235,7 @@ package struct Ports {
         _ loops: MultiThreadedEventLoopGroup,
         _ encryption: Encryption,
         _ prepare: @escaping @Sendable (any Channel) throws -> Void
-    ) async throws(StartError) -> [any Channel] {
+    ) async throws(FatalReason) -> [any Channel] {
         let listeners = try await listen(loops, http, encryption, .http, prepare)
         http = []
         return listeners
@@ -240,7 +247,7 @@ package struct Ports {
         _ encryption: Encryption,
         _ portKind: PortKind,
         _ prepare: @escaping @Sendable (any Channel) throws -> Void
-    ) async throws(StartError) -> [any Channel] {
+    ) async throws(FatalReason) -> [any Channel] {
         let bootstrap = ServerBootstrap(group: loops)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // A vanished client occupies a connection until the kernel notices: within minutes with
@@ -282,7 +289,7 @@ package struct Ports {
             }
             return listeners
         } catch {
-            throw .reason(.unavailable("listening failed: \(error)"))
+            throw .unavailable("listening failed: \(error)")
         }
     }
 }

@@ -5,8 +5,8 @@ package import Sealing
 
 extension DurableFile {
     /// Reads a small file like `read`, for a start that cannot go on if that fails.
-    package static func readAtStart(_ path: String, bytesMax: Int) throws(StartError) -> [UInt8]? {
-        do { return try read(path, bytesMax: bytesMax) } catch { throw .reason(.smallFile(error)) }
+    package static func readAtStart(_ path: String, bytesMax: Int) throws(FatalReason) -> [UInt8]? {
+        do { return try read(path, bytesMax: bytesMax) } catch { throw .smallFile(error) }
     }
 }
 

@@ -25,7 +25,7 @@ package struct InitialMembersFile {
     package var exists: Bool { access(path, F_OK) == 0 }
 
     /// Returns the members of each group, or of all; `nil` if there is no file.
-    package func read() throws(StartError) -> [Membership]? {
+    package func read() throws(FatalReason) -> [Membership]? {
         let bytes = try DurableFile.readAtStart(path, bytesMax: Self.bytesMax)
         guard let bytes else { return nil }
         guard let membership = Self.decode(bytes) else {
@@ -35,24 +35,22 @@ package struct InitialMembersFile {
     }
 
     /// Creates the error for a node that cannot start without the file.
-    package func startError(fileIs problem: String) -> StartError {
-        .reason(
-            .damage(
-                "\(path) is \(problem), and a group needs it. Replace this node with one that has "
-                    + "a new id ('holdfast members replace')."
-            )
+    package func startError(fileIs problem: String) -> FatalReason {
+        .damage(
+            "\(path) is \(problem), and a group needs it. Replace this node with one that has "
+                + "a new id ('holdfast members replace')."
         )
     }
 
     /// Writes the file durably.
-    package func write(_ memberships: [Membership]) throws(StartError) {
+    package func write(_ memberships: [Membership]) throws(FatalReason) {
         var writer = ByteWriter(capacity: 256)
         writer.write(Self.encode(memberships))
         writer.write(CRC32C.checksum(writer.bytes))
         do {
             try DurableFile.replace(path, with: writer.bytes)
         } catch {
-            throw .reason(.smallFile(error))
+            throw .smallFile(error)
         }
     }
 

@@ -13,7 +13,7 @@ package struct PeersFile: Sendable {
     package init(directory: String) { path = directory + "/peers" }
 
     /// Reads the file; `nil` if there is none. `own` is this node's handshake.
-    package func read(own: Hello) throws(StartError) -> KnownPeers? {
+    package func read(own: Hello) throws(FatalReason) -> KnownPeers? {
         let bytes = try DurableFile.readAtStart(path, bytesMax: Self.bytesMax)
         guard let bytes else { return nil }
         do {
@@ -24,13 +24,11 @@ package struct PeersFile: Sendable {
     }
 
     /// Creates the error for a node that cannot start without the file.
-    package func startError(problem: String) -> StartError {
-        .reason(
-            .damage(
-                "\(path) \(problem). It says which peers this node has met, so that a peer that "
-                    + "lost its disk cannot return under its old id. Restore it, or replace this "
-                    + "node with one that has a new id ('holdfast members replace')."
-            )
+    package func startError(problem: String) -> FatalReason {
+        .damage(
+            "\(path) \(problem). It says which peers this node has met, so that a peer that "
+                + "lost its disk cannot return under its old id. Restore it, or replace this "
+                + "node with one that has a new id ('holdfast members replace')."
         )
     }
 

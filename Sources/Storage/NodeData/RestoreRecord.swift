@@ -114,17 +114,15 @@ package struct RestoreRecord: Hashable, Sendable {
     private static func path(in directory: String) -> String { directory + "/restored" }
 
     /// Reads the file of a directory; `nil` if there is none.
-    package static func read(in directory: String) throws(StartError) -> RestoreRecord? {
+    package static func read(in directory: String) throws(FatalReason) -> RestoreRecord? {
         let path = path(in: directory)
         let bytes = try DurableFile.readAtStart(path, bytesMax: bytesMax)
         guard let bytes else { return nil }
         guard let record = RestoreRecord(decoding: bytes) else {
-            throw .reason(
-                .damage(
-                    "\(path) cannot be read. It records the backup of this node, so that nodes "
-                        + "that were restored from another one are refused. Copy it from another "
-                        + "node of the cluster."
-                )
+            throw .damage(
+                "\(path) cannot be read. It records the backup of this node, so that nodes "
+                    + "that were restored from another one are refused. Copy it from another "
+                    + "node of the cluster."
             )
         }
         return record

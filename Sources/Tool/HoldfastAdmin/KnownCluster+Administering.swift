@@ -6,10 +6,11 @@ package import HoldfastWire
 
 /// The reason why a request failed.
 package enum AdminFailure: Error, CustomStringConvertible {
-    /// The cluster refuses the request.
     case refused(String)
     /// No node answers, or the outcome is unknown.
     case unavailable(String)
+
+    static let unexpectedReply = unavailable("a node \(ProbeError.unexpectedReply)")
 
     package var description: String {
         switch self {
@@ -21,6 +22,7 @@ package enum AdminFailure: Error, CustomStringConvertible {
 extension KnownCluster {
     /// Sends a subcommand of HOLDFAST to the first node that answers. Tries the next node only
     /// if the reply says that nothing was done: otherwise a change could be applied twice.
+    @discardableResult
     package func administer(_ arguments: [String], timeout: Duration = .seconds(10))
         async throws(AdminFailure) -> RESPValue
     {
@@ -56,5 +58,24 @@ extension KnownCluster {
         }
         if let first = denials.first, denials.count == nodes.count { throw .refused("\(first)") }
         throw .unavailable("no node can serve this: \(problems.joined(separator: "; "))")
+    }
+
+    /// Returns the items of `HOLDFAST table LIST`.
+    package func list(_ table: String) async throws(AdminFailure) -> [ReplyFields] {
+        guard case .array(let items) = try await administer([table, "LIST"]) else {
+            throw .unexpectedReply
+        }
+        return items.map(ReplyFields.init)
+    }
+
+    package func rules() async throws(AdminFailure) -> [ReplyFields] {
+        try await list("SESSION-KEYS")
+    }
+
+    package func listing() async throws(AdminFailure) -> AppListing {
+        guard let listing = AppListing(try await administer(["APPS", "LIST"])) else {
+            throw .unexpectedReply
+        }
+        return listing
     }
 }

@@ -7,57 +7,23 @@ import Secrets
 package struct Users: Sendable {
     private let cluster: KnownCluster
 
-    package struct Listed: Sendable {
-        package var name: String
-        package var role: String
-        package var isEnabled: Bool
-        package var passwordCount: UInt64
-        /// `nil` for the default one.
-        package var application: String?
-    }
-
     package init(of cluster: KnownCluster) { self.cluster = cluster }
 
-    package func list() async throws(AdminFailure) -> [Listed] {
-        guard case .array(let items) = try await send(["LIST"]) else {
-            throw .unavailable("the node sent an unexpected reply: is it holdfastd?")
-        }
-        return items.compactMap { item in
-            let fields = ReplyFields(item)
-            guard let name = fields.text("name"), let role = fields.text("role") else { return nil }
-            return Listed(
-                name: name,
-                role: role,
-                isEnabled: fields.text("state") == "on",
-                passwordCount: fields.number("passwords") ?? 1,
-                application: fields.text("app")
-            )
-        }
+    package func list() async throws(AdminFailure) -> [UserSetting] {
+        try await cluster.list("USERS").compactMap(UserSetting.init)
     }
 
     /// Adds a user; `verifier` is the hash of the password. Returns `false` if the user exists
     /// already.
     package func add(_ name: String, role: String, verifier: String, to application: String? = nil)
-        async throws(AdminFailure)
-        -> Bool
+        async throws(AdminFailure) -> Bool
     {
-        try await send(["ADD", name, role, verifier] + (application.map { ["APP", $0] } ?? []))
-            != .null
+        try await change(["ADD", name, role, verifier] + (application.map { ["APP", $0] } ?? []))
     }
 
-    /// Returns `false` if the user does not exist.
-    package func move(_ name: String, to application: String) async throws(AdminFailure) -> Bool {
-        try await send(["MOVE", name, application]) != .null
-    }
-
-    /// Returns `false` if the user does not exist. `changes` are pairs of a property and its value.
-    package func change(_ name: String, _ changes: [String]) async throws(AdminFailure) -> Bool {
-        try await send(["CHANGE", name] + changes) != .null
-    }
-
-    /// Returns `false` if the user does not exist.
-    package func remove(_ name: String) async throws(AdminFailure) -> Bool {
-        try await send(["REMOVE", name]) != .null
+    /// Sends a subcommand that changes a user. Returns `false` if the user does not exist.
+    package func change(_ arguments: [String]) async throws(AdminFailure) -> Bool {
+        try await send(arguments) != .null
     }
 
     /// Adds a second password, whose hash `verifier` computes with the salt of the first, if that
@@ -66,14 +32,12 @@ package struct Users: Sendable {
         of name: String,
         verifier: (_ salt: String?) -> String
     ) async throws(AdminFailure) -> Bool {
-        let salt = try await salt(of: name)
-        return try await send(["PASSWORD", name, "ADD", verifier(salt)]) != .null
+        try await change(["PASSWORD", name, "ADD", verifier(salt(of: name))])
     }
 
     /// Returns `nil` if the user has only generated passwords, or does not exist.
-    package func salt(of name: String) async throws(AdminFailure) -> String? {
-        guard case .bulk(let bytes) = try await send(["SALT", name]) else { return nil }
-        return String(decoding: bytes, as: UTF8.self)
+    private func salt(of name: String) async throws(AdminFailure) -> String? {
+        try await send(["SALT", name]).bulkText
     }
 
     /// Returns the stored verifier of a password; `nil` if the user does not have that password.
@@ -100,11 +64,6 @@ package struct Users: Sendable {
             }
         }
         return false
-    }
-
-    /// Leaves a user with one password. Returns `false` if the user does not exist.
-    package func discardPassword(of name: String, isOld: Bool) async throws(AdminFailure) -> Bool {
-        try await send(["PASSWORD", name, "DISCARD", isOld ? "OLD" : "NEW"]) != .null
     }
 
     private func send(_ arguments: [String]) async throws(AdminFailure) -> RESPValue {

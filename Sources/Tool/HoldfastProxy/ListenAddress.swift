@@ -5,10 +5,7 @@ import ClusterConfig
 import Glibc
 import NIOCore
 import NIOPosix
-
-package struct ListenError: Error, CustomStringConvertible {
-    package let description: String
-}
+package import NodeBasics
 
 package enum ListenAddress: Sendable, CustomStringConvertible {
     case loopback(host: String, port: Int)
@@ -17,7 +14,7 @@ package enum ListenAddress: Sendable, CustomStringConvertible {
     package static let usual = loopback(host: "127.0.0.1", port: 6379)
 
     /// Parses a port, `HOST:PORT`, or a path with a slash.
-    package init(_ text: String) throws(ListenError) {
+    package init(_ text: String) throws(FatalReason) {
         guard !text.utf8.contains(UInt8(ascii: "/")) else {
             self = .socket(path: text)
             return
@@ -25,11 +22,11 @@ package enum ListenAddress: Sendable, CustomStringConvertible {
         let colon = text.lastIndex(of: ":")
         let host = colon.map { text[..<$0].filter { $0 != "[" && $0 != "]" } } ?? "127.0.0.1"
         guard let port = UInt16(colon.map { text[$0...].dropFirst() } ?? text[...]) else {
-            throw ListenError(description: "'\(text)' is neither HOST:PORT nor a path with a slash")
+            throw .usage("'\(text)' is neither HOST:PORT nor a path with a slash")
         }
         guard HostName.isLoopback(host) else {
-            throw ListenError(
-                description: "'\(host)' is no loopback address. The proxy's clients use no TLS, so "
+            throw .usage(
+                "'\(host)' is no loopback address. The proxy's clients use no TLS, so "
                     + "run one proxy beside each application, at 127.0.0.1"
             )
         }
@@ -44,7 +41,7 @@ package enum ListenAddress: Sendable, CustomStringConvertible {
         }
     }
 
-    func bind(_ bootstrap: ServerBootstrap) async throws(ListenError) -> ListenAddress {
+    func bind(_ bootstrap: ServerBootstrap) async throws(FatalReason) -> ListenAddress {
         do {
             switch self {
             case .loopback(let host, let port):
@@ -75,7 +72,7 @@ package enum ListenAddress: Sendable, CustomStringConvertible {
                 }
             let advice =
                 code == EADDRINUSE ? "; stop the Redis or proxy there, or choose another" : ""
-            throw ListenError(description: "cannot listen on \(self): \(reason)\(advice)")
+            throw .unavailable("cannot listen on \(self): \(reason)\(advice)")
         }
     }
 }

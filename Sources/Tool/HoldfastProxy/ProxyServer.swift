@@ -4,7 +4,7 @@ package import ClusterConfig
 package import Commands
 import NIOCore
 import NIOPosix
-import NodeBasics
+package import NodeBasics
 package import ProxyCore
 import RaftCore
 import Secrets
@@ -128,7 +128,7 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
     // MARK: Listeners
 
     /// Accepts clients, and returns the address, which has the port if that was 0.
-    package func serveClients(at address: ListenAddress) async throws(ListenError) -> ListenAddress
+    package func serveClients(at address: ListenAddress) async throws(FatalReason) -> ListenAddress
     {
         try await address.bind(
             bootstrap.childChannelInitializer { channel in
@@ -148,7 +148,7 @@ package final class ProxyServer: ProxyHost, @unchecked Sendable {
         )
     }
 
-    package func serveStatus(at address: ListenAddress) async throws(ListenError) -> ListenAddress {
+    package func serveStatus(at address: ListenAddress) async throws(FatalReason) -> ListenAddress {
         try await address.bind(
             bootstrap.childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {

@@ -3,10 +3,8 @@
 package import ClusterConfig
 package import ClusterStatus
 import Commands
-import HoldfastWire
 import NodeBasics
 import RaftCore
-import Transport
 
 package enum ProxyStart {
     /// Returns the members and the cluster's id: those of `configuration`, or else those that any

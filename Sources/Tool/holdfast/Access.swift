@@ -3,20 +3,9 @@
 // each request away from other clusters.
 
 import ClusterStatus
-import HoldfastAdmin
-import HoldfastWire
 import NodeBasics
 
 extension KnownCluster {
-    /// Sends a subcommand of HOLDFAST. Ends the process if it fails.
-    @discardableResult
-    func require(_ arguments: [String], timeout: Duration = .seconds(10)) async -> RESPValue {
-        do {
-            return try await administer(arguments, timeout: timeout)
-        } catch {
-            CommandFailure(from: error).exit()
-        }
-    }
 
     /// Returns the status of the nodes. Ends the process if none accepts this command and any
     /// refuses it. A single node may refuse: it may lack a new user, or its machine may serve

@@ -18,7 +18,7 @@ struct SessionOptionsGroup: ClientOptions {
     )
     var application: String?
 
-    @Flag(help: "Print one JSON object or array instead of text.")
+    @Flag(help: "Print JSON instead of text.")
     var json = false
 
     /// Otherwise a logout would succeed in `default`, and end nothing.
@@ -32,11 +32,9 @@ struct SessionOptionsGroup: ClientOptions {
         }
         let field = info.split { $0 <= UInt8(ascii: " ") }.first { $0.starts(with: "apps=".utf8) }
         guard field?.elementsEqual("apps=1".utf8) == false else { return }
-        throw CommandFailure(
-            .usage(
-                "nothing was done: the cluster has several applications. Name one with --app, such "
-                    + "as --app default; 'holdfast apps list' shows them"
-            )
+        throw FatalReason.usage(
+            "nothing was done: the cluster has several applications. Name one with --app, such "
+                + "as --app default; 'holdfast apps list' shows them"
         )
     }
 }
@@ -45,7 +43,7 @@ struct SessionOptionsGroup: ClientOptions {
 struct ClusterWideOptions: ClientOptions {
     @OptionGroup var cluster: ClusterOptions
 
-    @Flag(help: "Print one JSON object or array instead of text.")
+    @Flag(help: "Print JSON instead of text.")
     var json = false
 
     var application: String? { nil }
@@ -87,36 +85,34 @@ extension ClientOptions {
         var settings = settings ?? cluster.clientConfiguration()
         settings.application = application
         do {
-            try await HoldfastClient.withClient(
-                configuration: settings,
-                logger: logger
-            ) { client in
+            try await HoldfastClient.withClient(configuration: settings, logger: logger) { client in
                 if !spansApplications { try await requireApplication(client) }
                 try await body(client)
             }
+        } catch let session as InvalidSession {
+            show(session.report)
+            throw CommandFailure.negative
         } catch let error as HoldfastError {
             let text = error.explanation
-            if error.refusal == .otherCluster { throw CommandFailure(.configuration(text)) }
+            if error.refusal == .otherCluster { throw FatalReason.configuration(text) }
             if error.code == .refused { throw CommandFailure(text) }
-            throw CommandFailure(error.code == .invalidArgument ? .usage(text) : .unavailable(text))
+            throw error.code == .invalidArgument ? FatalReason.usage(text) : .unavailable(text)
         }
     }
 
-    func show(_ report: Report) { printOutput(json ? [report.json.encoded] : report.lines) }
+    func show(_ result: JSON, or lines: [String]) { printOutput(json ? [result.encoded] : lines) }
+
+    func show(_ report: Report) { show(report.json, or: report.lines) }
 
     func show(_ page: [Report], cursor: String?) {
         guard json else {
-            return show(page + (cursor.map { [Report([("cursor", .text($0))])] } ?? []))
+            return show(page + (cursor.map { [["cursor": .text($0)] as Report] } ?? []))
         }
         printOutput(json: ["cursor": .text(cursor), "sessions": .list(page.map(\.json))])
     }
 
     func show(_ reports: [Report]) {
-        if json {
-            printOutput(json: .list(reports.map(\.json)))
-        } else {
-            printOutput(Array(reports.map(\.lines).joined(separator: [""])))
-        }
+        show(.list(reports.map(\.json)), or: Array(reports.map(\.lines).joined(separator: [""])))
     }
 }
 

@@ -5,7 +5,6 @@ public import ArgumentParser
 import ClusterConfig
 import ClusterStatus
 import Glibc
-import HoldfastAdmin
 public import HoldfastClient
 import NodeBasics
 import TextFiles

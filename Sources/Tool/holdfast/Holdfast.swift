@@ -74,8 +74,7 @@ struct Holdfast: AsyncParsableCommand {
             }
             try await waiting.run()
         } catch {
-            (error as? CommandFailure ?? (error as? AdminFailure).map(CommandFailure.init))?.exit()
-            if let setup = error as? SetupError { fail(setup.reason) }
+            CommandFailure(from: error)?.exit()
             CommandFailure(message(for: error), code: exitCode(for: error).rawValue).printJSON()
             exit(withError: error)
         }

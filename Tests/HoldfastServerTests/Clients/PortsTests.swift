@@ -49,8 +49,7 @@ struct PortsTests {
             ports.close()
             return nil
         } catch {
-            guard case .reason(let reason) = error else { return nil }
-            return reason.message
+            return error.message
         }
     }
 
@@ -85,10 +84,10 @@ struct PortsTests {
         defer { second.close() }
         try #require(Glibc.listen(first.cluster[0], 1) == 0)
         var message = ""
-        do throws(StartError) {
+        do throws(FatalReason) {
             _ = try await second.listenForHTTP(.singleton, Encryption.none) { _ in }
         } catch {
-            if case .reason(let reason) = error { message = reason.message }
+            message = error.message
         }
         #expect(message.contains("failed: a port of this node cannot be used: it is in use."))
     }

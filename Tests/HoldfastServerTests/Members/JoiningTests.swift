@@ -63,7 +63,7 @@ final class JoiningTests {
 
     @Test("take over the directory of a replaced node whose first startup has failed")
     func failedPredecessor() throws {
-        #expect(throws: StartError.self) {
+        #expect(throws: FatalReason.self) {
             _ = try self.open(as: 2, founders: [1, 2], joining: [3], setting: "replicas: 3")
         }
         try #require(!filesBelow(path).isEmpty)
@@ -77,7 +77,7 @@ final class JoiningTests {
             do {
                 try open(as: id, founders: founders, joining: joining).store.close()
                 Issue.record("node \(id) started")
-            } catch StartError.reason(.refused(let text)) {
+            } catch FatalReason.refused(let text) {
                 #expect(text.contains("belongs to node"))
             }
             #expect(try filesBelow(path) == before)

@@ -188,7 +188,7 @@ struct PeerTests {
         let text = try String(contentsOfFile: path, encoding: .utf8)
         for changed in [text.replacing("ended 12", with: "ended 13"), String(text.dropLast()), ""] {
             try changed.write(toFile: path, atomically: true, encoding: .utf8)
-            #expect(throws: StartError.self) { _ = try RestoreRecord.read(in: bench.directory) }
+            #expect(throws: FatalReason.self) { _ = try RestoreRecord.read(in: bench.directory) }
         }
     }
 

@@ -91,7 +91,7 @@ private final class Directory {
     func refusal(of skips: [SkippedCommand]) -> Int32? {
         do {
             try start(skips)
-        } catch StartError.reason(let reason) {
+        } catch let reason as FatalReason {
             return reason.exitCode
         } catch {
             Issue.record(error)

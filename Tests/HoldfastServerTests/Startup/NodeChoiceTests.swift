@@ -22,7 +22,7 @@ struct NodeChoiceTests {
         let configuration = try ClusterConfiguration(yaml: yaml, file: "c.yaml")
         do {
             return try NodeChoice(on: machine, in: configuration).require().node.name
-        } catch StartError.reason(let reason) {
+        } catch let reason {
             return "\(reason.exitCode) \(reason.message)"
         }
     }

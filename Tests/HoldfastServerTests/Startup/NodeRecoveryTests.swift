@@ -140,7 +140,7 @@ struct NodeRecoveryTests {
         do {
             _ = try directory.open()
             Issue.record("it started")
-        } catch StartError.reason(.damage(let text)) {
+        } catch FatalReason.damage(let text) {
             #expect(text.contains(directory.file(3)), "\(text)")
         }
         #expect(try directory.files == before)

@@ -48,7 +48,7 @@ package struct HoldfastNode: Service {
         _ options: NodeOptions,
         manager: ServiceManager,
         logger: Logger
-    ) async throws(StartError) -> HoldfastNode {
+    ) async throws(FatalReason) -> HoldfastNode {
         let configuration = try options.load()
         LogOutput.level = options.level(in: configuration)
         let localNode = try options.localNode(in: configuration, logger)
@@ -110,7 +110,7 @@ package struct HoldfastNode: Service {
         _ space: DiskSpace,
         _ manager: ServiceManager,
         _ logger: Logger
-    ) throws(StartError) -> RecoveredNode {
+    ) throws(FatalReason) -> RecoveredNode {
         let defaults = DefaultsCheck(configuration, setup.node, space.directory)
         try defaults.checkData(setup.keys.keys, isStarting: true) {
             manager.starting("checking the data")
@@ -145,7 +145,7 @@ package struct HoldfastNode: Service {
         _ loops: MultiThreadedEventLoopGroup,
         _ http: HttpServer,
         _ manager: ServiceManager
-    ) async throws(StartError) -> HoldfastNode {
+    ) async throws(FatalReason) -> HoldfastNode {
         let context = reactors[0].node
         let (localNode, encryption, logger) = (setup.node, setup.encryption, context.logger)
         reactors.execute { $0.start(with: reactors) }

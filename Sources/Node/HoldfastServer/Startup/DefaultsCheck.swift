@@ -70,7 +70,7 @@ struct DefaultsCheck {
     /// The replay may end the process, as at a fatal entry. If it `isStarting`, the next start then
     /// skips this check, and recovers in the usual way, which reports such an entry.
     func checkData(_ keys: SealingKeys, isStarting: Bool, progress: @escaping () -> Void)
-        throws(StartError)
+        throws(FatalReason)
     {
         let needsAllGroups = checksMemory
         // A skipped command would crash the replay.
@@ -109,7 +109,7 @@ struct DefaultsCheck {
 
     /// Asks the process that has the directory. A node that does not answer gets the check at its
     /// next start.
-    func checkRunningNode() async throws(StartError) {
+    func checkRunningNode() async throws(FatalReason) {
         let encryption = Encryption(configuration)
         if checksAccess, await NodeProbe.servesEverybody(node, using: encryption) {
             throw Self.lockOut
@@ -121,34 +121,30 @@ struct DefaultsCheck {
         try checkMemory(info.number("used_memory"), against: ServerLimits.defaultMemory(of: memory))
     }
 
-    private func checkMemory(_ bytes: Int, against limit: Int) throws(StartError) {
+    private func checkMemory(_ bytes: Int, against limit: Int) throws(FatalReason) {
         guard checksMemory, bytes >= limit else { return }
-        throw .reason(
-            .configuration(
-                "\(node.name) holds \(bytes >> 20) MiB, and would refuse all logins: without "
-                    + "'limits.max-memory' its memory allows \(limit >> 20) MiB. "
-                    + "Nothing was changed. Add memory, or set a higher 'limits.max-memory'"
-            )
+        throw .configuration(
+            "\(node.name) holds \(bytes >> 20) MiB, and would refuse all logins: without "
+                + "'limits.max-memory' its memory allows \(limit >> 20) MiB. "
+                + "Nothing was changed. Add memory, or set a higher 'limits.max-memory'"
         )
     }
 
-    private static let lockOut = StartError.reason(
-        .configuration(
-            "the cluster has no users and serves other machines, which a start would lock out. "
-                + "Nothing was changed. Give the clients a login first (docs/operations/users.md), "
-                + "or go on serving everybody with --insecure"
-        )
+    private static let lockOut = FatalReason.configuration(
+        "the cluster has no users and serves other machines, which a start would lock out. "
+            + "Nothing was changed. Give the clients a login first (docs/operations/users.md), "
+            + "or go on serving everybody with --insecure"
     )
 
-    func recordStart() throws(StartError) { if lastStart != thisStart { try record(thisStart) } }
+    func recordStart() throws(FatalReason) { if lastStart != thisStart { try record(thisStart) } }
 
-    private func record(_ start: String?) throws(StartError) {
+    private func record(_ start: String?) throws(FatalReason) {
         do throws(LogStoreError) {
             guard let start else { return try DurableFile.remove(path) }
             try DurableFile.replace(path, with: Array(start.utf8))
         } catch {
             // A full disk must not prevent the start. The next one then checks again.
-            guard case .noSpace = error else { throw .reason(FatalReason(error)) }
+            guard case .noSpace = error else { throw FatalReason(error) }
         }
     }
 }

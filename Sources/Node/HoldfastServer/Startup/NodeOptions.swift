@@ -37,18 +37,16 @@ package struct NodeOptions: Sendable {
     var path: String { file ?? ClusterConfiguration.defaultPath }
 
     /// Reads the configuration file.
-    func load() throws(StartError) -> ClusterConfiguration {
+    func load() throws(FatalReason) -> ClusterConfiguration {
         guard data != "" else {
-            throw .reason(
-                .usage("--data is empty; omit it to use the directory of the configuration")
-            )
+            throw .usage("--data is empty; omit it to use the directory of the configuration")
         }
         do {
             var configuration = try ClusterConfiguration(path: path)
             configuration.isInsecure = isInsecure
             return configuration
         } catch {
-            throw .reason(.configuration("\(error)" + adviceForUnreadableFile))
+            throw .configuration("\(error)" + adviceForUnreadableFile)
         }
     }
 
@@ -65,7 +63,7 @@ package struct NodeOptions: Sendable {
         }
     }
 
-    func choice(in configuration: ClusterConfiguration) throws(StartError) -> NodeChoice {
+    func choice(in configuration: ClusterConfiguration) throws(FatalReason) -> NodeChoice {
         try NodeChoice(option: node, in: configuration)
     }
 
@@ -73,7 +71,7 @@ package struct NodeOptions: Sendable {
     func localNode(
         in configuration: ClusterConfiguration,
         _ logger: Logger
-    ) throws(StartError) -> NodeConfiguration {
+    ) throws(FatalReason) -> NodeConfiguration {
         let (node, reason) = try choice(in: configuration).require()
         logger.notice(
             "starting",
@@ -90,26 +88,24 @@ package struct NodeOptions: Sendable {
         joins || node.joins ? .join : .bootstrap
     }
 
-    func directory(of node: NodeConfiguration) throws(StartError) -> String {
+    func directory(of node: NodeConfiguration) throws(FatalReason) -> String {
         do {
             return try node.directory(overriddenBy: data)
         } catch {
-            throw .reason(data == nil ? .configuration(error.problem) : .usage(error.problem))
+            throw data == nil ? .configuration(error.problem) : .usage(error.problem)
         }
     }
 
     /// Throws if passwords and session ids could cross a network unencrypted.
     func requireTLS(at node: NodeConfiguration, in configuration: ClusterConfiguration)
-        throws(StartError)
+        throws(FatalReason)
     {
         guard !isInsecure, configuration.allowsPlainText(at: node) else { return }
-        throw .reason(
-            .configuration(
-                "\(node.name) is not only on loopback, and \(path) does not demand TLS: the "
-                    + "network could read all session ids, and act as a node. Set 'transport: "
-                    + "{peers: tls, clients: tls}', in a running cluster by the steps in "
-                    + "docs/operations/certificates.md; or accept that with --insecure"
-            )
+        throw .configuration(
+            "\(node.name) is not only on loopback, and \(path) does not demand TLS: the "
+                + "network could read all session ids, and act as a node. Set 'transport: "
+                + "{peers: tls, clients: tls}', in a running cluster by the steps in "
+                + "docs/operations/certificates.md; or accept that with --insecure"
         )
     }
 }

@@ -22,7 +22,7 @@ package struct StartCheck {
     }
 
     /// Returns lines about what was checked. Throws the error that a startup would end with.
-    package func run() async throws(StartError) -> [String] {
+    package func run() async throws(FatalReason) -> [String] {
         let configuration = try options.load()
         let choice = try options.choice(in: configuration)
         let count = configuration.nodes.count
@@ -64,7 +64,7 @@ package struct StartCheck {
 
     /// Gives up root's rights if the node runs as another user: root can read every file, so the
     /// check would say nothing. Returns the words for the report.
-    private func becomeOwner(of directory: String) throws(StartError) -> String {
+    private func becomeOwner(of directory: String) throws(FatalReason) -> String {
         guard let owner = DirectoryAccess(directory).rightfulUser, owner.become(owning: directory)
         else { return "" }
         _ = try options.load()
@@ -75,7 +75,7 @@ package struct StartCheck {
         _ node: NodeConfiguration,
         _ directory: String,
         _ configuration: ClusterConfiguration
-    ) async throws(StartError) -> String {
+    ) async throws(FatalReason) -> String {
         try options.requireTLS(at: node, in: configuration)
         let keys = try NodeKeys.read(configuration.atRest)
         var memory = MemoryWatch()
@@ -86,7 +86,7 @@ package struct StartCheck {
         // While the ports are held, no node can start and find its directory locked.
         var bound: Ports?
         defer { bound?.close() }
-        do throws(StartError) {
+        do throws(FatalReason) {
             bound = try await Ports.bind(node, logger)
         } catch {
             guard access.isInUse else { throw error }
@@ -110,7 +110,7 @@ package struct StartCheck {
                 )
             }
         } catch {
-            throw .reason(FatalReason(error))
+            throw FatalReason(error)
         }
         let defaults = DefaultsCheck(configuration, node, directory)
         if bound == nil {
@@ -149,7 +149,7 @@ package struct StartCheck {
     private func checkForOthers(
         _ configuration: ClusterConfiguration,
         _ problem: String
-    ) throws(StartError) -> String {
+    ) throws(FatalReason) -> String {
         for node in configuration.nodes { try options.requireTLS(at: node, in: configuration) }
         var unchecked = ["data directories", "ports"]
         if configuration.transport?.files != nil { unchecked.append("certificates") }

@@ -9,7 +9,6 @@ package import ClusterConfig
 import FoundationEssentials
 package import Logging
 import NIOCore
-import NIOSSL
 package import NodeBasics
 import RaftCore
 package import Sealing
@@ -56,7 +55,6 @@ package final class Encryption: Sendable {
     private let warningLimiter = LogRateLimiter()
     private let logger: Logger?
 
-    /// No encryption.
     package static let none = Encryption(
         transport: nil,
         verification: .host,
@@ -96,7 +94,7 @@ package final class Encryption: Sendable {
         in configuration: ClusterConfiguration,
         atRest ring: KeyRing?,
         _ logger: Logger
-    ) throws(StartError) {
+    ) throws(FatalReason) {
         self.init(
             transport: configuration.tlsTransport,
             verification: .node(of: configuration.cluster),
@@ -110,7 +108,7 @@ package final class Encryption: Sendable {
         do throws(Failure) {
             try reload { ring }
         } catch {
-            throw .reason(.configuration("TLS cannot be used: \(error)"))
+            throw .configuration("TLS cannot be used: \(error)")
         }
     }
 

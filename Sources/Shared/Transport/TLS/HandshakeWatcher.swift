@@ -4,7 +4,6 @@
 // On a connection that this process opens, the result completes a promise. On an accepted
 // connection, a failure is logged; on the peer port, a success fires a `CertifiedPeer` event.
 
-import ClusterConfig
 import HoldfastTLS
 import NIOCore
 import NIOSSL

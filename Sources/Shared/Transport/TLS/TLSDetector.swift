@@ -8,7 +8,6 @@ import ClusterConfig
 import HoldfastTLS
 import NIOCore
 import NIOSSL
-import RaftCore
 
 /// The handler that decides, from its first byte, whether an accepted connection uses TLS.
 ///

@@ -39,14 +39,14 @@ package struct DirectoryAccess {
     package var isUnconfirmed: Bool { access(path + "/founding", F_OK) == 0 }
 
     /// Throws unless this process can create the directory, or use it and all of the node's files.
-    package func require() throws(StartError) {
+    package func require() throws(FatalReason) {
         var status = stat()
         guard stat(path, &status) == 0 else { return try requireCreatable() }
         guard status.st_mode & S_IFMT == S_IFDIR else {
-            throw refusal("\(path) is not a directory. Correct 'data' or --data.")
+            throw .refused("\(path) is not a directory. Correct 'data' or --data.")
         }
         if let owner = rightfulUser {
-            throw refusal(
+            throw .refused(
                 "\(path) belongs to user \(owner), who could not open the files that root would "
                     + "create in it. Start the node as that user: by its service, or with: "
                     + "sudo -u \(owner.sudoWord) holdfastd"
@@ -62,13 +62,13 @@ package struct DirectoryAccess {
     }
 
     /// Other errors than a lack of rights are left to the code that opens the file.
-    private func require(_ file: String, _ mode: CInt) throws(StartError) {
+    private func require(_ file: String, _ mode: CInt) throws(FatalReason) {
         guard faccessat(AT_FDCWD, file, mode, AT_EACCESS) != 0 else { return }
-        if errno == EROFS { throw refusal("\(file) is \(Self.readOnlyAdvice)") }
+        if errno == EROFS { throw .refused("\(file) is \(Self.readOnlyAdvice)") }
         guard errno == EACCES, let owner = SystemUser(owning: file) else { return }
         let verb = mode == R_OK ? "read" : "write to"
         guard owner != user else {
-            throw refusal(
+            throw .refused(
                 "the mode of \(file) does not let its owner \(verb) it. Run: chmod -R u+rwX "
                     + path.shellWord
             )
@@ -78,7 +78,7 @@ package struct DirectoryAccess {
             file == path
             ? "Correct 'data' or the node's user. Only if the directory is for this node alone, run"
             : "Run"
-        throw refusal(
+        throw .refused(
             "\(file) belongs to user \(owner), and user \(user), who runs this, may not \(verb) "
                 + "it. \(advice): chown -R \(user) \(path.shellWord)"
         )
@@ -102,26 +102,26 @@ package struct DirectoryAccess {
         return (existing, status)
     }
 
-    private func requireCreatable() throws(StartError) {
+    private func requireCreatable() throws(FatalReason) {
         let (existing, status) = existingParent
         let start = "the data directory \(path) cannot be"
         guard status.st_mode & S_IFMT == S_IFDIR else {
-            throw refusal(
+            throw .refused(
                 "\(start) created: \(existing) is no directory. Correct 'data' or --data."
             )
         }
         guard faccessat(AT_FDCWD, existing, X_OK, AT_EACCESS) == 0 || errno != EACCES else {
-            throw refusal(
+            throw .refused(
                 "\(start) reached: user \(user), who runs this, may not enter \(existing). Start "
                     + "the node as its own user, or give this user access to that directory."
             )
         }
         guard faccessat(AT_FDCWD, existing, W_OK, AT_EACCESS) != 0 else { return }
         if errno == EROFS {
-            throw refusal("\(start) created: \(existing) is \(Self.readOnlyAdvice)")
+            throw .refused("\(start) created: \(existing) is \(Self.readOnlyAdvice)")
         }
         guard errno == EACCES else { return }
-        throw refusal(
+        throw .refused(
             "\(start) created: user \(user), who runs this, may not write to \(existing). Run as "
                 + "root: install -d -o \(user) -m 700 \(path.shellWord)"
         )
@@ -130,8 +130,6 @@ package struct DirectoryAccess {
     private static let readOnlyAdvice =
         "on a read-only file system. Mount a writable volume there (in a systemd unit, name it in "
         + "ReadWritePaths=), or correct 'data' or --data."
-
-    private func refusal(_ text: String) -> StartError { .reason(.refused(text)) }
 
     /// Returns whether the directory has data, as opposed to being new. Throws if it is not the
     /// directory of this node, or if `keys` do not open the newest snapshots.

@@ -33,11 +33,11 @@ package final class NodeKeys: Sendable {
     }
 
     /// Reads the keys for the first time.
-    package static func read(_ settings: AtRest) throws(StartError) -> NodeKeys {
+    package static func read(_ settings: AtRest) throws(FatalReason) -> NodeKeys {
         do {
             return NodeKeys(try settings.readKeys(), source: settings.source)
         } catch {
-            throw .reason(FatalReason(error))
+            throw FatalReason(error)
         }
     }
 

@@ -49,7 +49,7 @@ package struct CommandSkips {
 
     /// Returns the items that this node has yet to execute, and changes nothing. Throws if one does
     /// not fit its data. An `isUnusedJoiner` has no entry, and will adopt the origin of its peers.
-    package func pending(isUnusedJoiner: Bool) throws(StartError) -> ArraySlice<SkippedCommand> {
+    package func pending(isUnusedJoiner: Bool) throws(FatalReason) -> ArraySlice<SkippedCommand> {
         let all = configuration.skippedCommands
         guard !all.isEmpty else { return [] }
         var state = try RestoreRecord.read(in: directory)?.state
@@ -62,13 +62,11 @@ package struct CommandSkips {
             guard skip.check == check(of: skip, after: state) || unfinishedState(of: skip) == state
             else { throw Self.doesNotFit(skip) }
             guard snapshots[skip.group] ?? .zero < skip.entry.index else {
-                throw .reason(
-                    .refused(
-                        "this node cannot skip \(skip): it has applied that command, and a "
-                            + "snapshot contains the result. If most nodes have, remove the item "
-                            + "from 'skip-commands'. Otherwise start the other nodes with it, and "
-                            + "replace this one ('holdfast members replace')."
-                    )
+                throw .refused(
+                    "this node cannot skip \(skip): it has applied that command, and a "
+                        + "snapshot contains the result. If most nodes have, remove the item "
+                        + "from 'skip-commands'. Otherwise start the other nodes with it, and "
+                        + "replace this one ('holdfast members replace')."
                 )
             }
             state = DataOrigin.state(afterSkip: skip.check)
@@ -76,13 +74,11 @@ package struct CommandSkips {
         return pending
     }
 
-    private static func doesNotFit(_ skip: SkippedCommand) -> StartError {
-        .reason(
-            .configuration(
-                "\(skip) in 'skip-commands' does not fit this node's data. Copy it exactly from "
-                    + "a node's log. Add one item at a time, and keep the earlier ones in their "
-                    + "order. A new or restored cluster needs none of the old items."
-            )
+    private static func doesNotFit(_ skip: SkippedCommand) -> FatalReason {
+        .configuration(
+            "\(skip) in 'skip-commands' does not fit this node's data. Copy it exactly from "
+                + "a node's log. Add one item at a time, and keep the earlier ones in their "
+                + "order. A new or restored cluster needs none of the old items."
         )
     }
 
@@ -103,8 +99,8 @@ package struct CommandSkips {
             do {
                 rewrite = try LogRewrite(groups[number].entries, without: skip)
             } catch {
-                throw StartError.reason(
-                    .refused("this node cannot skip \(skip): its log cannot be read: \(error)")
+                throw FatalReason.refused(
+                    "this node cannot skip \(skip): its log cannot be read: \(error)"
                 )
             }
             try setState(unfinishedState(of: skip))

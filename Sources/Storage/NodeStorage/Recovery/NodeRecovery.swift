@@ -99,7 +99,7 @@ package struct NodeRecovery {
     }
 
     /// Recovers the node from `directory`, which is initialized if it is new.
-    package func open(_ directory: String, _ logger: Logger) throws(StartError) -> RecoveredNode {
+    package func open(_ directory: String, _ logger: Logger) throws(FatalReason) -> RecoveredNode {
         do {
             if let unused = predecessor(in: directory) {
                 try unused.empty()
@@ -124,12 +124,12 @@ package struct NodeRecovery {
                 contents.store.abandon()
                 throw error
             }
-        } catch let error as StartError {
+        } catch let error as FatalReason {
             throw error
         } catch let error as LogStoreError {
-            throw .reason(FatalReason(error))
+            throw FatalReason(error)
         } catch {
-            throw .reason(.bug("the start from \(directory) failed: \(error)"))
+            throw .bug("the start from \(directory) failed: \(error)")
         }
     }
 
@@ -445,7 +445,7 @@ package struct NodeRecovery {
     private func loadInitialMembers(
         _ directory: String,
         _ groups: [RecoveredGroup]
-    ) throws(StartError) -> InitialMembers {
+    ) throws(FatalReason) -> InitialMembers {
         guard groups.contains(where: { $0.snapshot == nil }) else { return .none }
         let file = InitialMembersFile(directory: directory)
         if let stored = try file.read() { return InitialMembers(stored) }
@@ -465,27 +465,25 @@ package struct NodeRecovery {
     }
 
     /// Returns the members of a new cluster, or throws if the configuration cannot start one.
-    package func foundingMembers(in directory: String) throws(StartError) -> InitialMembers {
+    package func foundingMembers(in directory: String) throws(FatalReason) -> InitialMembers {
         do {
             return try configuration.initialMembers(on: configuration.founders)
         } catch {
-            throw .reason(
-                .configuration(
-                    "\(directory) is new, and the nodes without 'join: true' cannot start a "
-                        + "cluster: \(error). If this node has lost its disk, give it a new 'id' "
-                        + "and 'join: true': see docs/operations/members.md"
-                )
+            throw .configuration(
+                "\(directory) is new, and the nodes without 'join: true' cannot start a "
+                    + "cluster: \(error). If this node has lost its disk, give it a new 'id' "
+                    + "and 'join: true': see docs/operations/members.md"
             )
         }
     }
 
     /// Creates the bootstrap mark: a file that makes this node wait until all nodes agree that the
     /// cluster is new.
-    private func markBootstrap(in directory: String) throws(StartError) {
+    private func markBootstrap(in directory: String) throws(FatalReason) {
         do {
             try BootstrapMark(directory: directory).create()
         } catch {
-            throw .reason(.disk("\(error)"))
+            throw .disk("\(error)")
         }
     }
 
@@ -508,8 +506,8 @@ package struct NodeRecovery {
             try machine.store(with: files.writer(of: group.group, at: mark))
         case (_?, nil), (nil, _?):
             // An empty state machine instead of the stored one would lose sessions.
-            throw StartError.reason(
-                .bug("group \(group.group.rawValue): the snapshot is not the one that was loaded")
+            throw FatalReason.bug(
+                "group \(group.group.rawValue): the snapshot is not the one that was loaded"
             )
         }
         let raft = RaftNode(

@@ -49,7 +49,8 @@ package final class PeerAdmissions: Sendable {
 
     /// Reads the `peers` file, which may be missing only if the directory `isNew`: without the
     /// file, a peer that lost its disk would go undetected. `level` is `KnownPeers.level`.
-    init(directory: String, own hello: Hello, level: ClusterLevel, isNew: Bool) throws(StartError) {
+    init(directory: String, own hello: Hello, level: ClusterLevel, isNew: Bool) throws(FatalReason)
+    {
         self.directory = directory
         file = PeersFile(directory: directory)
         let persisted = try file.read(own: hello)
@@ -63,7 +64,7 @@ package final class PeerAdmissions: Sendable {
         do {
             try file.write(known)
         } catch {
-            throw .reason(.disk("\(error)"))
+            throw .disk("\(error)")
         }
     }
 

@@ -17,7 +17,7 @@
 package import Bytes
 import Crypto
 import Glibc
-package import LogStore
+import LogStore
 import NodeBasics
 
 /// Links each line to the previous one by its hash.
@@ -45,7 +45,7 @@ package protocol AuditLog: AnyObject {
     var cursor: String { get }
     /// Stores a batch. Returns `false` if the reader must read again from `cursor` instead.
     @discardableResult
-    func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure) -> Bool
+    func add(_ events: [JSON], cursor: String) throws -> Bool
 }
 
 /// An audit log in a local file.
@@ -70,19 +70,8 @@ package final class AuditTrail: AuditLog {
     static let lineStart = "{\"previous\":\""
     private static let cursorKey = ",\"cursor\":\""
 
-    package enum Failure: Error, CustomStringConvertible {
-        case inUse(String)
-        case otherFile(String)
-        case file(LogStoreError)
-
-        package var description: String {
-            switch self {
-            case .inUse(let path): "another process writes to \(path)"
-            case .otherFile(let path):
-                "\(path) is not an audit trail of this kind: choose another file"
-            case .file(let error): "\(error)"
-            }
-        }
+    static func otherFile(_ path: String) -> FatalReason {
+        .disk("\(path) is not an audit trail of this kind: choose another file")
     }
 
     /// Opens a trail to append to, or creates one for a reader at the cursor `start`. `notice`
@@ -92,7 +81,7 @@ package final class AuditTrail: AuditLog {
         bytesMax: Int,
         from start: String,
         notice: @escaping (String) -> Void = { _ in }
-    ) throws(Failure) {
+    ) throws {
         self.path = path
         self.bytesMax = bytesMax
         self.notice = notice
@@ -111,14 +100,14 @@ package final class AuditTrail: AuditLog {
 
     /// Opens the file at `path`, and continues after its last batch. If it has none, continues
     /// after `previous`, or begins a new trail.
-    private func resume(orAfter previous: () -> AuditPosition?) throws(Failure) {
+    private func resume(orAfter previous: () -> AuditPosition?) throws {
         if file >= 0 { close(file) }
         file = -1
         file = try Self.open(path)
         let end = try Self.lastBatchEnd(of: file, Int(lseek(file, 0, SEEK_END)), path)
         byteCount = end?.offset ?? 0
         guard ftruncate(file, off_t(byteCount)) == 0 else {
-            throw .file(.systemError("truncation of \(path)"))
+            throw LogStoreError.systemError("truncation of \(path)")
         }
         if let end {
             position = AuditPosition(head: Self.hash(end.line), cursor: end.cursor)
@@ -129,12 +118,12 @@ package final class AuditTrail: AuditLog {
             if let previous { position = previous }
             let event: JSON = ["event": .text(previous == nil ? "audit_begun" : "audit_continued")]
             let line = chain.line(event, cursor: cursor) + [UInt8(ascii: "\n")]
-            try appendDurably(line)
+            try DurableFile.append(line, to: file, named: path)
             do {
                 try DurableFile.syncNames(beside: path)
             } catch {
                 // Syncing a directory needs the permission to read it, which a writer may lack.
-                if case .namesNotDurable = error { throw .file(error) }
+                if case .namesNotDurable = error { throw error }
             }
             byteCount = line.count
         }
@@ -142,18 +131,18 @@ package final class AuditTrail: AuditLog {
     }
 
     /// Opens and locks the file at `path`.
-    static func open(_ path: String) throws(Failure) -> CInt {
+    static func open(_ path: String) throws -> CInt {
         while true {
             // A crash during rotation may have left only the new file.
             if access(path, F_OK) != 0 { rename(path + ".new", path) }
             let file = Glibc.open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-            guard file >= 0 else { throw .file(.systemError("open of \(path)")) }
+            guard file >= 0 else { throw LogStoreError.systemError("open of \(path)") }
             var tries = 0
             // An exiting process may still hold the lock briefly, so poll for up to a second.
             while flock(file, LOCK_EX | LOCK_NB) != 0 {
                 guard tries < 20 else {
                     close(file)
-                    throw .inUse(path)
+                    throw FatalReason.disk("another process writes to \(path)")
                 }
                 tries += 1
                 usleep(50_000)
@@ -167,18 +156,16 @@ package final class AuditTrail: AuditLog {
     /// Returns the last line with a cursor, and the offset after it; `nil` if the file is empty or
     /// has only part of the first line. Throws if any other file has no cursor, so that a file
     /// named by mistake is not truncated.
-    private static func lastBatchEnd(
-        of file: CInt,
-        _ size: Int,
-        _ path: String
-    ) throws(Failure) -> (line: ArraySlice<UInt8>, cursor: String, offset: Int)? {
-        guard size >= 0 else { throw .otherFile(path) }
+    private static func lastBatchEnd(of file: CInt, _ size: Int, _ path: String) throws -> (
+        line: ArraySlice<UInt8>, cursor: String, offset: Int
+    )? {
+        guard size >= 0 else { throw otherFile(path) }
         // Search the end of the file, and a longer part of it each time that no cursor is found.
         var length = min(size, 64 * 1024)
         while length > 0 {
             var bytes = [UInt8](repeating: 0, count: length)
             guard pread(file, &bytes, length, off_t(size - length)) == length else {
-                throw .file(.systemError("read of \(path)"))
+                throw LogStoreError.systemError("read of \(path)")
             }
             var rest = bytes[...]
             while let end = rest.lastIndex(of: UInt8(ascii: "\n")) {
@@ -196,7 +183,7 @@ package final class AuditTrail: AuditLog {
                 let isPartialFirstLine =
                     !bytes.contains(UInt8(ascii: "\n"))
                     && zip(bytes, lineStart.utf8).allSatisfy { $0 == $1 }
-                guard isPartialFirstLine else { throw .otherFile(path) }
+                guard isPartialFirstLine else { throw otherFile(path) }
                 return nil
             }
             length = min(size, length * 4)
@@ -225,7 +212,7 @@ package final class AuditTrail: AuditLog {
     /// Appends a line for each event, and returns when they are durable. `cursor` is the reader's
     /// position after them. Returns `false` if another program has rotated the file.
     @discardableResult
-    package func add(_ events: [JSON], cursor: String) throws(Failure) -> Bool {
+    package func add(_ events: [JSON], cursor: String) throws -> Bool {
         guard isAtPath, fileSize >= byteCount else {
             try continueAfterRotation()
             return false
@@ -254,10 +241,13 @@ package final class AuditTrail: AuditLog {
     }
 
     /// Appends a batch durably. Returns `false` if a rotation during the write may have lost it.
-    private func append(_ lines: [UInt8]) throws(Failure) -> Bool {
+    private func append(_ lines: [UInt8]) throws -> Bool {
         let code = writeAll(lines[...], to: file)
         guard code == 0 else {
-            throw .file(.io(call: "write of \(path)", reason: String(cString: strerror(code))))
+            throw LogStoreError.io(
+                call: "write of \(path)",
+                reason: String(cString: strerror(code))
+            )
         }
         // These checks precede the slow sync: a rotation that begins after them has the batch.
         if recentCopy?.isRecent == false { recentCopy = nil }
@@ -267,21 +257,13 @@ package final class AuditTrail: AuditLog {
         guard status.st_size >= byteCount + lines.count else {
             // If the file was emptied just before the write, the batch lacks its first line.
             if status.st_size == lines.count, ftruncate(file, 0) != 0 {
-                throw .file(.systemError("truncation of \(path)"))
+                throw LogStoreError.systemError("truncation of \(path)")
             }
             return false
         }
-        try appendDurably([])
+        try DurableFile.append([], to: file, named: path)
         byteCount += lines.count
         return true
-    }
-
-    private func appendDurably(_ bytes: [UInt8]) throws(Failure) {
-        do {
-            try DurableFile.append(bytes, to: file, named: path)
-        } catch {
-            throw .file(error)
-        }
     }
 
     /// A failure does not stop the trail: only its file, not its directory, has to be writable.
@@ -308,7 +290,7 @@ package final class AuditTrail: AuditLog {
     }
 
     /// Continues in the file that is now at `path`, after the last batch that the old one keeps.
-    private func continueAfterRotation() throws(Failure) {
+    private func continueAfterRotation() throws {
         var previous = position
         let wasTruncated = isAtPath
         if wasTruncated, let copy = recentCopy, copy.isRecent, copy.size <= byteCount,
@@ -325,30 +307,22 @@ package final class AuditTrail: AuditLog {
     }
 
     /// Renames the old file, adding a timestamp, and continues the chain in a new file.
-    private func rotateFile() throws(Failure) {
+    private func rotateFile() throws {
         let event: JSON = ["event": .text("audit_continued")]
         let lines = chain.line(event, cursor: cursor) + [UInt8(ascii: "\n")]
         let new = path + ".new"
-        do {
-            try DurableFile.replace(new, with: lines)
-            let next = try Self.open(new)
-            var number = time(nil)
-            while access("\(path).\(number)", F_OK) == 0 { number += 1 }
-            guard rename(path, "\(path).\(number)") == 0 else {
-                throw Failure.file(.systemError("renaming of \(path)"))
-            }
-            // A process starting concurrently may already have renamed the new file.
-            rename(new, path)
-            try DurableFile.syncNames(beside: path)
-            close(file)
-            file = next
-        } catch let error as Failure {
-            throw error
-        } catch let error as LogStoreError {
-            throw .file(error)
-        } catch {
-            throw .file(.systemError("replacement of \(path)"))
+        try DurableFile.replace(new, with: lines)
+        let next = try Self.open(new)
+        var number = time(nil)
+        while access("\(path).\(number)", F_OK) == 0 { number += 1 }
+        guard rename(path, "\(path).\(number)") == 0 else {
+            throw LogStoreError.systemError("renaming of \(path)")
         }
+        // A process starting concurrently may already have renamed the new file.
+        rename(new, path)
+        try DurableFile.syncNames(beside: path)
+        close(file)
+        file = next
         byteCount = lines.count
         recentCopy = nil
         savePosition()

@@ -1,7 +1,6 @@
 // Compares positions in the cluster's event stream, so that a reader can stop at a fixed one.
 
 import Commands
-import StateMachine
 
 package enum EventProgress {
     /// Returns whether `cursor` is at or after `end` in every group. Returns `false` unless both

@@ -118,18 +118,17 @@ package final class SyslogSocket {
         switch address {
         case .unix(let path):
             try open(AF_UNIX, SOCK_DGRAM)
-            var name = sockaddr_un()
-            name.sun_family = sa_family_t(AF_UNIX)
-            withUnsafeMutableBytes(of: &name.sun_path) { $0.copyBytes(from: path.utf8) }
-            let result = withUnsafePointer(to: &name) { pointer in
-                pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                    Glibc.connect(socket, $0, socklen_t(MemoryLayout<sockaddr_un>.size))
-                }
-            }
-            guard result == 0 else { throw Failure(path, errno) }
+            let name = try? SocketAddress(unixDomainSocketPath: path)
+            let code = name.map(connect(to:)) ?? ENAMETOOLONG
+            guard code == 0 else { throw Failure(path, code) }
         case .udp(let host, let port): try connect(host, port, SOCK_DGRAM, until: deadline)
         case .tcp(let host, let port): try connect(host, port, SOCK_STREAM, until: deadline)
         }
+    }
+
+    /// Returns 0, or the `errno` of the failure.
+    private func connect(to name: SocketAddress) -> CInt {
+        name.withSockAddr { Glibc.connect(socket, $0, socklen_t($1)) == 0 ? 0 : errno }
     }
 
     private func open(_ family: CInt, _ type: __socket_type) throws(Failure) {
@@ -160,9 +159,7 @@ package final class SyslogSocket {
             do throws(Failure) {
                 disconnect()
                 try open(addresses[index].protocol.rawValue, type)
-                let result: CInt = addresses[index].withSockAddr { name, size in
-                    Glibc.connect(socket, name, socklen_t(size)) == 0 ? 0 : errno
-                }
+                let result = connect(to: addresses[index])
                 if result == 0 { return }
                 guard result == EINPROGRESS else { throw Failure("\(host):\(port)", result) }
                 try wait(for: POLLOUT, until: deadline)

@@ -35,21 +35,14 @@ package final class SyslogTrail: AuditLog {
 
     /// Resumes from the state file at `path`, or creates the file for a reader at the cursor
     /// `start`.
-    package init(
-        _ path: String,
-        _ format: SyslogMessage,
-        from start: String
-    ) throws(AuditTrail.Failure) {
+    package init(_ path: String, _ format: SyslogMessage, from start: String) throws {
         self.path = path
         self.format = format
         startCursor = start
         cursor = start
         lock = try AuditTrail.open(path + ".lock")
-        let bytes = try Self.mappingFileErrors { () throws(LogStoreError) in
-            try DurableFile.read(path, bytesMax: Self.bytesMax)
-        }
-        if let bytes {
-            guard restore(bytes) else { throw .otherFile(path) }
+        if let bytes = try DurableFile.read(path, bytesMax: Self.bytesMax) {
+            guard restore(bytes) else { throw AuditTrail.otherFile(path) }
             try openState()
         } else {
             try add([["event": .text("audit_begun")]], cursor: start)
@@ -59,16 +52,6 @@ package final class SyslogTrail: AuditLog {
     deinit {
         if file >= 0 { close(file) }
         close(lock)
-    }
-
-    private static func mappingFileErrors<Result>(
-        _ body: () throws(LogStoreError) -> Result
-    ) throws(AuditTrail.Failure) -> Result {
-        do {
-            return try body()
-        } catch {
-            throw .file(error)
-        }
     }
 
     // MARK: State
@@ -92,19 +75,17 @@ package final class SyslogTrail: AuditLog {
         return true
     }
 
-    private func save() throws(AuditTrail.Failure) {
+    private func save() throws {
         let header = "\(Self.countPrefix)\(Self.zeroPadded(sentCount))\n\(chain.head)\n\(cursor)\n"
         let bytes = messages.reduce(into: Array(header.utf8)) { $0 += $1 + [UInt8(ascii: "\n")] }
-        try Self.mappingFileErrors { () throws(LogStoreError) in
-            try DurableFile.replace(path, with: bytes)
-        }
+        try DurableFile.replace(path, with: bytes)
         try openState()
     }
 
-    private func openState() throws(AuditTrail.Failure) {
+    private func openState() throws {
         if file >= 0 { close(file) }
         file = open(path, O_WRONLY | O_CLOEXEC)
-        guard file >= 0 else { throw .file(.systemError("open of \(path)")) }
+        guard file >= 0 else { throw LogStoreError.systemError("open of \(path)") }
     }
 
     private static func zeroPadded(_ count: Int) -> String {
@@ -116,7 +97,7 @@ package final class SyslogTrail: AuditLog {
 
     /// Stores a message for each event until it is sent.
     @discardableResult
-    package func add(_ events: [JSON], cursor: String) throws(AuditTrail.Failure) -> Bool {
+    package func add(_ events: [JSON], cursor: String) throws -> Bool {
         // Store the first real cursor even without events. A later run that began at `startCursor`
         // again could not tell that the cluster has dropped events in between.
         guard !events.isEmpty || self.cursor == startCursor && cursor != startCursor else {
@@ -135,12 +116,12 @@ package final class SyslogTrail: AuditLog {
     package var unsent: ArraySlice<[UInt8]> { messages[sentCount...] }
 
     /// Records that the server has accepted the next `count` messages.
-    package func markSent(_ count: Int) throws(AuditTrail.Failure) {
+    package func markSent(_ count: Int) throws {
         sentCount += count
         let digits = Array(Self.zeroPadded(sentCount).utf8)
         guard pwrite(file, digits, digits.count, off_t(Self.countPrefix.utf8.count)) == digits.count
         else {
-            throw .file(.systemError("write of \(path)"))
+            throw LogStoreError.systemError("write of \(path)")
         }
     }
 }

@@ -26,14 +26,14 @@ package struct BackupCheck: Sendable {
     package init(
         _ input: BackupInput,
         keys source: KeySource?,
-        progress: BackupRun.Progress
-    ) throws(StartError) {
+        progress: ProgressHandler
+    ) throws(FatalReason) {
         isLoaded = source != nil || !BackupDirectory.holdsOnlyBackups(input.name)
         let backup = try isLoaded ? input.open(keys: source, oldKeys: []) : input.open(keys: nil)
         (header, completeUntil) = (backup.header, backup.completeUntil)
         byteCount = backup.snapshots.byteCount + (backup.log?.byteCount ?? 0)
         if let gap = backup.gap {
-            throw .reason(.damage("\(gap), so the data is complete only until \(completeUntil)"))
+            throw .damage("\(gap), so the data is complete only until \(completeUntil)")
         }
         do {
             if isLoaded { _ = try backup.snapshots.configuration() }

@@ -16,7 +16,6 @@ import RaftCore
 import Sealing
 
 package struct BackupDirectory {
-    /// The result of `prune`.
     package struct Pruning: Equatable {
         /// The names of the deleted files.
         package var deleted: [String] = []
@@ -63,7 +62,7 @@ package struct BackupDirectory {
         return !names.contains("log.db") && names.contains(where: isOurs)
     }
 
-    /// Opens the newest backup and the log after it. Throws `StartError` or `LogStoreError`.
+    /// Opens the newest backup and the log after it. Throws `FatalReason` or `LogStoreError`.
     static func open(_ path: String, keys: SealingKeys?) throws -> OpenBackup {
         let names = try names(in: path).filter(isOurs)
         var (newest, clusters): (BackupReader?, [String: String]) = (nil, [:])
@@ -75,17 +74,15 @@ package struct BackupDirectory {
         }
         guard let newest else {
             let advice = "Those of an earlier cluster are in its folder before-TIME, if it has one"
-            throw StartError.reason(.usage("\(path) has no backup. \(advice)"))
+            throw FatalReason.usage("\(path) has no backup. \(advice)")
         }
         let own = Self(path, cluster: newest.header.cluster.text, at: Date())
         if let name = names.first(where: {
             clusters[$0] != own.cluster && own.number(ofLog: $0) == nil
         }) {
-            throw StartError.reason(
-                .usage(
-                    "\(own.path + name) does not belong to cluster \(own.cluster), as other "
-                        + "files there do. Move the files of one cluster away"
-                )
+            throw FatalReason.usage(
+                "\(own.path + name) does not belong to cluster \(own.cluster), as other "
+                    + "files there do. Move the files of one cluster away"
             )
         }
         let log = try BackupLog(
@@ -121,7 +118,6 @@ package struct BackupDirectory {
             ? Int(name.dropLast(6).suffix(10)) : nil
     }
 
-    /// The path for the new backup.
     package var newBackup: String { path + name(at: now) }
 
     /// Returns a backup's name. The names sort by time.

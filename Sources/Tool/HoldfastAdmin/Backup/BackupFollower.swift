@@ -131,7 +131,7 @@ package final class BackupFollower: Sendable {
             let node = known.nodes[next % known.nodes.count]
             // Short at first, to find the next leader soon. A slow link needs more for an entry.
             let timeout = Duration.seconds(failures <= 2 * known.nodes.count ? 2 : 8)
-            let connection = RESPConnection(to: node, using: known.encryption, timeout: timeout)
+            let connection = known.connect(to: node, timeout: timeout)
             defer { connection.close() }
             var (start, refusal): (Int, ErrorReply?) = (now, nil)
             do {
@@ -293,7 +293,7 @@ package final class BackupFollower: Sendable {
                 ready(directory.newBackup, bytes)
             } catch {
                 try Task.checkCancellation()
-                complain("no backup was written: \(error.message)")
+                complain("no backup was written: \(error)")
                 // Each attempt makes the leaders take snapshots.
                 try await Task.sleep(for: .seconds(5))
             }

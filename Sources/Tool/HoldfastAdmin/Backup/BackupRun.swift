@@ -9,29 +9,13 @@ package import ClusterStatus
 import Glibc
 import HoldfastWire
 import LogStore
-package import NodeBasics
+import NodeBasics
 import RaftCore
-import StateMachine
-import Transport
 
-/// The reason why the backup failed.
-package enum BackupError: Error {
-    /// The cluster does not answer as expected, or the task was cancelled.
-    case cluster(String)
-    /// The file cannot be written, the data is not a valid backup, or the configuration is from
-    /// another cluster.
-    case reason(FatalReason)
-
-    var message: String {
-        switch self {
-        case .cluster(let text): text
-        case .reason(let reason): reason.message
-        }
-    }
-}
+/// Receives what is being done, how many of its parts are done, and their total.
+package typealias ProgressHandler = (_ what: String, _ done: Int, _ total: Int) -> Void
 
 package struct BackupRun {
-    package typealias Progress = (_ what: String, _ done: Int, _ total: Int) -> Void
 
     /// The maximum number of attempts to find a group's leader and copy its snapshot.
     private static let attemptsMax = 10
@@ -43,27 +27,23 @@ package struct BackupRun {
     private static let readTimeout = Duration.seconds(30)
 
     private let cluster: KnownCluster
-    private let progress: Progress
+    private let progress: ProgressHandler
 
-    package init(_ cluster: KnownCluster, progress: @escaping Progress) {
+    package init(_ cluster: KnownCluster, progress: @escaping ProgressHandler) {
         self.cluster = cluster
         self.progress = progress
     }
 
-    /// Writes the backup to `path`, which must not exist. Returns its size in bytes.
-    package func run(to path: String) async throws(BackupError) -> UInt64 {
+    /// Writes the backup to `path`, which must not exist. Returns its size in bytes. Throws a
+    /// `ProbeError` if the cluster does not answer as expected, or the task was cancelled.
+    package func run(to path: String) async throws -> UInt64 {
         var header = BackupHeader(
             cluster: cluster.id,
             groupCount: cluster.groupCount,
             takenAt: UInt64(max(0, time(nil))) * 1_000
         )
         header.settings = await cluster.settingsForBackup()?.sealed
-        let writer: BackupWriter
-        do {
-            writer = try BackupWriter(path: path, header)
-        } catch {
-            throw .reason(FatalReason(error))
-        }
+        let writer = try BackupWriter(path: path, header)
         var sources: [(node: String, end: UInt64)] = []
         for group in 0..<cluster.groupCount {
             progress("groups", group, cluster.groupCount)
@@ -72,18 +52,15 @@ package struct BackupRun {
         }
         do {
             return try writer.finish()
-        } catch .damage(.backup(_, let offset, _)) {
+        } catch {
+            guard case .damage(.backup(_, let offset, _)) = error else { throw error }
             // The last group extends to the end of the file.
             let group = sources.firstIndex { offset < $0.end } ?? sources.count - 1
             let node = sources[group].node
-            throw .reason(
-                .damage(
-                    "the snapshot of group \(group) on \(node) is damaged: check its disk. "
-                        + "Run this command again: the node creates a new one"
-                )
+            throw FatalReason.damage(
+                "the snapshot of group \(group) on \(node) is damaged: check its disk. "
+                    + "Run this command again: the node creates a new one"
             )
-        } catch {
-            throw .reason(FatalReason(error))
         }
     }
 
@@ -91,7 +68,7 @@ package struct BackupRun {
     package static func abandon(_ path: String) { BackupWriter.removeUnfinished(for: path) }
 
     /// Copies a group's snapshot from its leader, with retries. Returns the name of that node.
-    private func copy(_ group: Int, to writer: BackupWriter) async throws(BackupError) -> String {
+    private func copy(_ group: Int, to writer: BackupWriter) async throws -> String {
         // With the id, `fetch` would hide a leader of another cluster. `checkCluster` must see that
         // leader to report a configuration error (exit code 78).
         var anyCluster = cluster
@@ -108,7 +85,7 @@ package struct BackupRun {
                 // Nothing announces a leader or free space. A cancellation is checked next.
                 try? await Task.sleep(for: Self.retryDelay)
             }
-            guard !Task.isCancelled else { throw .cluster("the backup was cancelled") }
+            guard !Task.isCancelled else { throw ProbeError("the backup was cancelled") }
             status = await ClusterStatus.fetch(anyCluster)
             if status.nodes.allSatisfy({ $0.problem?.isDenial == true }) {
                 break
@@ -117,23 +94,20 @@ package struct BackupRun {
                 let node = cluster.nodes.first(where: { $0.number == leader.id })
             else { continue }
             guard leader.groups.count == cluster.groupCount else {
-                throw .reason(
-                    .configuration(
-                        "the cluster has \(leader.groups.count) groups, but the configuration has "
-                            + "\(cluster.groupCount): use the cluster's own configuration"
-                    )
+                throw FatalReason.configuration(
+                    "the cluster has \(leader.groups.count) groups, but the configuration has "
+                        + "\(cluster.groupCount): use the cluster's own configuration"
                 )
             }
-            do throws(BackupError) {
+            do {
                 try await copy(group, of: node, to: writer)
                 return node.name
-            } catch {
-                guard case .cluster(let text) = error else { throw error }
-                copyFailure = "\(node.name): \(text)"
+            } catch let error as ProbeError {
+                copyFailure = "\(node.name): \(error)"
             }
         }
         let reason = copyFailure ?? Self.noLeaderReason(status)
-        throw .cluster("group \(group) cannot be read: \(reason)")
+        throw ProbeError("group \(group) cannot be read: \(reason)")
     }
 
     /// Returns the error text for a group without a known leader, with each node's problem.
@@ -147,102 +121,69 @@ package struct BackupRun {
 
     // MARK: Copying one group
 
-    /// After `BackupError.cluster`, the next attempt may succeed.
-    private func copy(
-        _ group: Int,
-        of node: NodeConfiguration,
-        to writer: BackupWriter
-    ) async throws(BackupError) {
+    /// After a `ProbeError`, the next attempt may succeed.
+    private func copy(_ group: Int, of node: NodeConfiguration, to writer: BackupWriter)
+        async throws
+    {
         let position = try await createSnapshot(group, of: node)
-        let connection = RESPConnection(
-            to: node,
-            using: cluster.encryption,
-            timeout: Self.readTimeout
-        )
+        let connection = cluster.connect(to: node, timeout: Self.readTimeout)
         defer { connection.close() }
         var chunk = try await readChunk(group, position, at: 0, nil, from: connection)
         let total = chunk.total
         let tag = chunk.tag
         try checkCluster(chunk.bytes, of: node)
-        try write { () throws(LogStoreError) in
-            try writer.beginGroup(at: position, byteCount: total)
-        }
-        do throws(BackupError) {
+        try writer.beginGroup(at: position, byteCount: total)
+        do {
             var offset: UInt64 = 0
             while true {
                 guard chunk.total == total, chunk.tag == tag, !chunk.bytes.isEmpty,
                     UInt64(chunk.bytes.count) <= total - offset
-                else { throw .cluster("its snapshot has changed during the copy") }
+                else { throw ProbeError("its snapshot has changed during the copy") }
                 let bytes = chunk.bytes[...]
-                try write { () throws(LogStoreError) in try writer.appendChunk(bytes) }
+                try writer.appendChunk(bytes)
                 offset += UInt64(bytes.count)
                 progress("bytes of group \(group)", Int(clamping: offset), Int(clamping: total))
                 guard offset < total else { return }
                 chunk = try await readChunk(group, position, at: offset, tag, from: connection)
             }
         } catch {
-            try write { () throws(LogStoreError) in try writer.discardGroup() }
+            try writer.discardGroup()
             throw error
         }
     }
 
-    private func write(_ body: () throws(LogStoreError) -> Void) throws(BackupError) {
-        do {
-            try body()
-        } catch {
-            throw .reason(FatalReason(error))
-        }
-    }
-
     /// Checks the cluster's id: another cluster may have used the same addresses.
-    private func checkCluster(
-        _ firstChunk: [UInt8],
-        of node: NodeConfiguration
-    ) throws(BackupError) {
+    private func checkCluster(_ firstChunk: [UInt8], of node: NodeConfiguration) throws {
         guard let found = ClusterID.parse(snapshotPrefix: firstChunk[...]),
             found != cluster.id
         else { return }
-        throw .reason(
-            .configuration(
-                "\(node.name) belongs to cluster \(found.text), but the configuration is for "
-                    + "\(cluster.id.text): use the cluster's own configuration"
-            )
+        throw FatalReason.configuration(
+            "\(node.name) belongs to cluster \(found.text), but the configuration is for "
+                + "\(cluster.id.text): use the cluster's own configuration"
         )
     }
 
     /// Makes the leader store a new snapshot of the group. Returns its log position.
-    private func createSnapshot(
-        _ group: Int,
-        of node: NodeConfiguration
-    ) async throws(BackupError) -> LogPosition {
-        let reply = try await requestSnapshot(group, of: node).get()
+    private func createSnapshot(_ group: Int, of node: NodeConfiguration) async throws
+        -> LogPosition
+    {
+        let reply = try await requestSnapshot(group, of: node)
         guard case .array(let parts) = reply, parts.count == 2,
             case .integer(let term) = parts[0], let term = UInt64(exactly: term),
             case .integer(let index) = parts[1], let index = UInt64(exactly: index)
-        else { throw .cluster("it sent an unexpected reply to the request for a snapshot") }
+        else { throw ProbeError("it sent an unexpected reply to the request for a snapshot") }
         return LogPosition(term: Term(term), index: LogIndex(index))
     }
 
     /// Requests a new snapshot and returns the reply. Reports every second that it is still
     /// waiting.
-    private func requestSnapshot(_ group: Int, of node: NodeConfiguration) async -> Result<
-        RESPValue, BackupError
-    > {
-        let connection = RESPConnection(
-            to: node,
-            using: cluster.encryption,
-            timeout: Self.snapshotTimeout
-        )
+    private func requestSnapshot(_ group: Int, of node: NodeConfiguration) async throws -> RESPValue
+    {
+        let connection = cluster.connect(to: node, timeout: Self.snapshotTimeout)
         defer { connection.close() }
         let arguments = ["HOLDFAST", "BACKUP", "CUT", "\(group)"]
-        return await withTaskGroup(of: Result<RESPValue, BackupError>?.self) { tasks in
-            tasks.addTask {
-                do throws(BackupError) {
-                    return .success(try await Self.send(arguments, on: connection))
-                } catch {
-                    return .failure(error)
-                }
-            }
+        return try await withThrowingTaskGroup(of: RESPValue?.self) { tasks in
+            tasks.addTask { try await connection.send(arguments).unlessError() }
             defer { tasks.cancelAll() }
             while true {
                 // After cancellation a sleep returns at once, which would make this loop spin.
@@ -251,7 +192,7 @@ package struct BackupRun {
                     try? await Task.sleep(for: .seconds(1))
                     return nil
                 }
-                if case let reply?? = await tasks.next() { return reply }
+                if case let reply?? = try await tasks.next() { return reply }
                 progress("groups, waiting for the next one's snapshot", group, cluster.groupCount)
             }
         }
@@ -265,30 +206,21 @@ package struct BackupRun {
         at offset: UInt64,
         _ tag: UInt64?,
         from connection: RESPConnection
-    ) async throws(BackupError) -> (total: UInt64, tag: UInt64, bytes: [UInt8]) {
+    ) async throws -> (total: UInt64, tag: UInt64, bytes: [UInt8]) {
         var arguments = [
             "HOLDFAST", "BACKUP", "READ", "\(group)", "\(position.term.rawValue)",
             "\(position.index.rawValue)", "\(offset)",
         ]
         if let tag { arguments.append("\(tag)") }
-        let reply = try await Self.send(arguments, on: connection)
+        let reply = try await connection.send(arguments).unlessError()
         guard case .array(let parts) = reply, parts.count == 3,
             case .integer(let total) = parts[0], let total = UInt64(exactly: total),
             case .integer(let tag) = parts[1], let tag = UInt64(exactly: tag),
             case .bulk(let bytes) = parts[2]
-        else { throw .cluster("it sent an unexpected reply to the request for a snapshot") }
+        else { throw ProbeError("it sent an unexpected reply to the request for a snapshot") }
         return (total, tag, Array(bytes))
     }
 
-    private static func send(_ arguments: [String], on connection: RESPConnection)
-        async throws(BackupError) -> RESPValue
-    {
-        do {
-            return try await connection.send(arguments).unlessError()
-        } catch {
-            throw .cluster("\(error)")
-        }
-    }
 }
 
 extension KnownCluster {

@@ -1,6 +1,5 @@
 // A backup with the log that continues it, and what can be said about its end.
 
-import Bytes
 import LogStore
 import NodeData
 import RaftCore

@@ -10,12 +10,11 @@
 
 import Bytes
 package import ClusterConfig
-import Commands
 import Glibc
 import HoldfastWire
 import Keyspace
 import LogStore
-package import NodeBasics
+import NodeBasics
 import NodeData
 import PeerWire
 import RaftCore
@@ -33,7 +32,6 @@ package struct Restore {
         package init() {}
     }
 
-    /// The result of a restore.
     package struct Summary: Sendable {
         /// The id of the cluster that the backup is from.
         package var cluster: String
@@ -44,7 +42,6 @@ package struct Restore {
         package var values = 0
         /// Whether database 0 is together.
         package var isTogether = false
-        /// Sessions that were ended.
         package var ended = 0
         /// Handles that match no live session of the backup.
         package var unknown: Int { withoutSession - keyHandles.count }
@@ -58,8 +55,6 @@ package struct Restore {
         package var state = ""
     }
 
-    package typealias Progress = (_ what: String, _ done: Int, _ total: Int) -> Void
-
     private let backup: OpenBackup
     private var file: String { backup.name }
     private let configuration: ClusterConfiguration
@@ -71,7 +66,7 @@ package struct Restore {
     private let ended: [GroupID: [EndedSessions.ID]]
     /// The same for session keys, whose handles do not show their groups.
     private let endedHandles: Set<SessionHandle>
-    private let progress: Progress
+    private let progress: ProgressHandler
 
     package init(
         _ backup: OpenBackup,
@@ -80,7 +75,7 @@ package struct Restore {
         directory: String,
         ending: Ending,
         splitsGroups: Bool = false,
-        progress: @escaping Progress
+        progress: @escaping ProgressHandler
     ) {
         self.backup = backup
         self.configuration = configuration
@@ -98,8 +93,8 @@ package struct Restore {
     }
 
     /// Validates the backup and the target, then creates the data directory.
-    package func run() throws(StartError) -> Summary {
-        let keys = try configuration.atRest.loadKeys()
+    package func run() throws -> Summary {
+        let keys = try configuration.atRest.readKeys()
         do {
             _ = try configuration.planner(for: configuration.nodes)
             try check(backup.header)
@@ -108,7 +103,7 @@ package struct Restore {
             try checkEnd()
             return try createDirectory(from: Source(restore: self), keys)
         } catch let error as PlacementError {
-            throw .reason(.configuration("the groups cannot be placed: \(error)"))
+            throw FatalReason.configuration("the groups cannot be placed: \(error)")
         } catch {
             throw BackupInput.failure(error, in: file)
         }
@@ -120,31 +115,27 @@ package struct Restore {
 
     // MARK: Validation
 
-    private func checkFirstDatabase(isTogether: Bool) throws(StartError) {
+    private func checkFirstDatabase(isTogether: Bool) throws(FatalReason) {
         guard let wanted = configuration.isTogetherWanted, wanted != isTogether else { return }
         let placement = isTogether ? "together" : "spread"
-        throw .reason(
-            .configuration(
-                "database 0 is \(placement) in \(file), and a restore cannot change that: set "
-                    + "'database-0: \(placement)' in the configuration"
-            )
+        throw .configuration(
+            "database 0 is \(placement) in \(file), and a restore cannot change that: set "
+                + "'database-0: \(placement)' in the configuration"
         )
     }
 
-    private func check(_ header: BackupHeader) throws(StartError) {
+    private func check(_ header: BackupHeader) throws(FatalReason) {
         let isMultiple = configuration.groupCount.isMultiple(of: header.groupCount)
         guard header.groupCount == configuration.groupCount || splitsGroups && isMultiple else {
-            throw .reason(
-                .configuration(
-                    "\(file) has \(header.groupCount) groups, but the configuration has "
-                        + "\(configuration.groupCount): set 'groups' to \(header.groupCount)"
-                        + ", or to a multiple of it and pass --groups"
-                )
+            throw .configuration(
+                "\(file) has \(header.groupCount) groups, but the configuration has "
+                    + "\(configuration.groupCount): set 'groups' to \(header.groupCount)"
+                    + ", or to a multiple of it and pass --groups"
             )
         }
     }
 
-    private func checkEnd() throws(StartError) {
+    private func checkEnd() throws(FatalReason) {
         guard !ending.endsAll, !ending.keepsOthers, var doubt = backup.doubt(at: backup.openedAt)
         else { return }
         if let list = ending.list {
@@ -155,27 +146,22 @@ package struct Restore {
             }
             doubt = "the list of ended sessions is not known to reach beyond that"
         }
-        throw .reason(
-            .usage(
-                "nothing was done: \(file) is complete until \(backup.completeUntil), "
-                    + "but \(doubt). Sessions that ended later would be valid again. Pass "
-                    + "--end-all to log everybody out, or --keep-sessions to accept that"
-            )
+        throw .usage(
+            "nothing was done: \(file) is complete until \(backup.completeUntil), "
+                + "but \(doubt). Sessions that ended later would be valid again. Pass "
+                + "--end-all to log everybody out, or --keep-sessions to accept that"
         )
     }
 
-    private var notEmpty: StartError {
-        .reason(.refused("\(directory) is not empty; restore needs an empty or new directory"))
+    private var notEmpty: FatalReason {
+        .refused("\(directory) is not empty; restore needs an empty or new directory")
     }
 
-    private func check(
-        _ list: EndedSessions,
-        of header: BackupHeader
-    ) throws(StartError) {
+    private func check(_ list: EndedSessions, of header: BackupHeader) throws(FatalReason) {
         do {
             try list.check(cluster: header.cluster.text, taken: header.taken)
         } catch {
-            throw .reason(.usage("the list of ended sessions does not match \(file): \(error)"))
+            throw .usage("the list of ended sessions does not match \(file): \(error)")
         }
     }
 

@@ -17,22 +17,20 @@ extension OpenBackup {
         hosts: [String],
         keys: [String],
         with files: inout Installation
-    ) throws(StartError) -> ClusterConfiguration {
+    ) throws(FatalReason) -> ClusterConfiguration {
         do {
             let saved = try snapshots.configuration()
             let isLocal = access(path, F_OK) == 0
             guard var text = isLocal ? try ClusterConfiguration.read(path) : saved?.text else {
-                throw SetupError(
-                    .usage("neither \(name) nor \(path) has a configuration: pass --config FILE")
+                throw FatalReason.usage(
+                    "neither \(name) nor \(path) has a configuration: pass --config FILE"
                 )
             }
             var configuration = try ClusterConfiguration(yaml: text, file: path)
             if !isLocal, saved?.isSealed == false, case .command? = configuration.atRest.source {
-                throw SetupError(
-                    .refused(
-                        "\(name) is not encrypted, so its 'keys-command' is not run: pass "
-                            + "--config FILE"
-                    )
+                throw FatalReason.refused(
+                    "\(name) is not encrypted, so its 'keys-command' is not run: pass "
+                        + "--config FILE"
                 )
             }
             if let old = saved.flatMap({ try? ClusterConfiguration(yaml: $0.text, file: path) }) {
@@ -62,7 +60,7 @@ extension OpenBackup {
             if text != original { try files.write(text, to: path) }
             return configuration
         } catch let error as ConfigurationError {
-            throw .reason(.configuration("\(error)"))
+            throw FatalReason.configuration("\(error)")
         } catch {
             throw BackupInput.failure(error, in: name)
         }
@@ -84,17 +82,15 @@ extension OpenBackup {
         _ new: ClusterConfiguration,
         at path: String,
         with old: ClusterConfiguration
-    ) throws(SetupError) {
+    ) throws(FatalReason) {
         let changed = new.differences(from: old, for: "").filter {
             $0.hasPrefix("gateway.") || $0.hasSuffix("scripts") || $0 == "sentinel-name"
         }
         guard !changed.isEmpty else { return }
-        throw SetupError(
-            .configuration(
-                "\(path) differs from the cluster's last configuration in "
-                    + "\(changed.joined(separator: ", ")). "
-                    + "Move it away to get that one, and make any change after the restore"
-            )
+        throw FatalReason.configuration(
+            "\(path) differs from the cluster's last configuration in "
+                + "\(changed.joined(separator: ", ")). "
+                + "Move it away to get that one, and make any change after the restore"
         )
     }
 }

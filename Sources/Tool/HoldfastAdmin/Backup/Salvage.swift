@@ -6,11 +6,10 @@
 //
 // In: data directories, which are not changed. Out: a backup.
 
-import Bytes
 package import ClusterConfig
 import Keyspace
 import LogStore
-package import NodeBasics
+import NodeBasics
 import NodeData
 import RaftCore
 import Sealing
@@ -19,12 +18,12 @@ import StateMachine
 package struct Salvage {
     private let configuration: ClusterConfiguration
     private let directories: [String]
-    private let progress: BackupRun.Progress
+    private let progress: ProgressHandler
 
     package init(
         _ configuration: ClusterConfiguration,
         from directories: [String],
-        progress: @escaping BackupRun.Progress
+        progress: @escaping ProgressHandler
     ) {
         self.configuration = configuration
         self.directories = directories
@@ -32,43 +31,35 @@ package struct Salvage {
     }
 
     /// Writes the backup to `path`, which must not exist. Returns its size in bytes.
-    package func run(to path: String) async throws(StartError) -> UInt64 {
-        let keys = try configuration.atRest.loadKeys()
-        do {
-            var best: [GroupID: Part] = [:]
-            var groupCount = 0
-            for directory in directories {
-                groupCount = try await read(directory, keys, into: &best)
-            }
-            let missing = (0..<groupCount).filter { best[GroupID(UInt16($0))] == nil }
-            guard missing.isEmpty else { throw incomplete(lacking: missing) }
-            let parts = best.sorted { $0.key.rawValue < $1.key.rawValue }.map(\.value)
-            let header = BackupHeader(
-                cluster: configuration.cluster,
-                groupCount: parts.count,
-                takenAt: Self.takenAt(
-                    parts.map { part in
-                        (
-                            part.machine.dateOffset.date(of: part.machine.time)
-                                .millisecondsSince1970, part.machine.sessionCount
-                        )
-                    }
-                )
-            )
-            let writer = try BackupWriter(path: path, header)
-            for (index, part) in parts.enumerated() {
-                progress("groups written", index, parts.count)
-                await Task.yield()
-                try writer.writeWholeGroup(at: part.mark, keys: keys, part.machine.store)
-            }
-            return try writer.finish()
-        } catch let error as LogStoreError {
-            throw .reason(FatalReason(error))
-        } catch let error as StartError {
-            throw error
-        } catch {
-            throw .reason(.damage("an entry cannot be read: \(error)"))
+    package func run(to path: String) async throws -> UInt64 {
+        let keys = try configuration.atRest.readKeys()
+        var best: [GroupID: Part] = [:]
+        var groupCount = 0
+        for directory in directories {
+            groupCount = try await read(directory, keys, into: &best)
         }
+        let missing = (0..<groupCount).filter { best[GroupID(UInt16($0))] == nil }
+        guard missing.isEmpty else { throw incomplete(lacking: missing) }
+        let parts = best.sorted { $0.key.rawValue < $1.key.rawValue }.map(\.value)
+        let header = BackupHeader(
+            cluster: configuration.cluster,
+            groupCount: parts.count,
+            takenAt: Self.takenAt(
+                parts.map { part in
+                    (
+                        part.machine.dateOffset.date(of: part.machine.time)
+                            .millisecondsSince1970, part.machine.gauges.sessions
+                    )
+                }
+            )
+        )
+        let writer = try BackupWriter(path: path, header)
+        for (index, part) in parts.enumerated() {
+            progress("groups written", index, parts.count)
+            await Task.yield()
+            try writer.writeWholeGroup(at: part.mark, keys: keys, part.machine.store)
+        }
+        return try writer.finish()
     }
 
     private typealias Part = (mark: SnapshotMark, machine: StateMachine)
@@ -100,9 +91,7 @@ package struct Salvage {
             do {
                 mark = try group.replay(on: &machine)
             } catch {
-                throw StartError.reason(
-                    .damage("\(directory) has an entry that cannot be read: \(error)")
-                )
+                throw FatalReason.damage("\(directory) has an entry that cannot be read: \(error)")
             }
             // A node that has not got the entry that adds it may have any part of the group.
             let hasMembers =
@@ -119,14 +108,12 @@ package struct Salvage {
         return contents.groups.count
     }
 
-    private func incomplete(lacking groups: [Int]) -> StartError {
+    private func incomplete(lacking groups: [Int]) -> FatalReason {
         let numbers = groups.map { "\($0)" }.joined(separator: ", ")
-        return .reason(
-            .damage(
-                "\(directories.joined(separator: " with ")) is incomplete: groups \(numbers) are "
-                    + "on other nodes, or its node was repairing them from other nodes. Add the "
-                    + "data of another node with a further --from."
-            )
+        return .damage(
+            "\(directories.joined(separator: " with ")) is incomplete: groups \(numbers) are "
+                + "on other nodes, or its node was repairing them from other nodes. Add the "
+                + "data of another node with a further --from."
         )
     }
 
@@ -139,14 +126,12 @@ package struct Salvage {
         return earliest ?? groups.map { $0.time }.max() ?? 0
     }
 
-    private func check(_ contents: DirectoryContents, of directory: String) throws(StartError) {
+    private func check(_ contents: DirectoryContents, of directory: String) throws(FatalReason) {
         guard contents.node.cluster == configuration.cluster else {
-            throw .reason(
-                .configuration(
-                    "\(directory) belongs to cluster \(contents.node.cluster.text), but the "
-                        + "configuration is for \(configuration.cluster.text): use the "
-                        + "configuration that the node ran with"
-                )
+            throw .configuration(
+                "\(directory) belongs to cluster \(contents.node.cluster.text), but the "
+                    + "configuration is for \(configuration.cluster.text): use the "
+                    + "configuration that the node ran with"
             )
         }
     }

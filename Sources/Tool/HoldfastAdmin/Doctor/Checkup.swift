@@ -4,7 +4,6 @@
 import ClusterConfig
 import ClusterStatus
 package import NodeBasics
-import Sealing
 
 package struct Checkup {
     /// As in the alert of docs/monitoring.

@@ -68,7 +68,7 @@ extension ClusterFacts {
                     )
                     // Of database 0, each node shows only the groups that it leads.
                     let asked = cluster.nodes.prefix(database == 0 ? .max : 1)
-                    let connections = asked.map(cluster.connect)
+                    let connections = asked.map { cluster.connect(to: $0) }
                     defer { for connection in connections { connection.close() } }
                     for connection in connections {
                         try await sample.scan(connection, as: app.name)
@@ -126,12 +126,6 @@ extension ClusterFacts {
                 details
             )
         }
-    }
-}
-
-extension KnownCluster {
-    fileprivate func connect(to node: NodeConfiguration) -> RESPConnection {
-        RESPConnection(to: node, using: encryption, timeout: .seconds(5))
     }
 }
 

@@ -104,12 +104,9 @@ package final class Export {
         var (database, listed) = (Int64(here.database), [ReplyFields]())
         do {
             if let application = here.application, database == 0 {
-                let apps = AppListing(try await here.cluster.administer(["APPS", "LIST"]))
-                database = apps?[application]?.databases.first ?? 0
+                database = try await here.cluster.listing()[application]?.databases.first ?? 0
             }
-            if case .array(let all) = try await here.cluster.administer(["SESSION-KEYS", "LIST"]) {
-                listed = all.map(ReplyFields.init).filter { $0["database"] == .integer(database) }
-            }
+            listed = try await here.cluster.rules().filter { $0["database"] == .integer(database) }
         } catch {
             throw ProbeError("cannot list the rules for sessions: \(error). Name them with --match")
         }

@@ -57,8 +57,7 @@ package final class Import {
     /// The end applies to all keys, and the logouts at another source would then not arrive.
     private func refuseCopies(outside pattern: String) async throws(ProbeError) {
         let named = GlobPattern(pattern.utf8)
-        var all = KeyScan()
-        all.progress = scan.progress
+        let all = KeyScan(progress: scan.progress)
         try await all.run("keys here checked", [target.reader]) { keys throws(ProbeError) in
             let others = keys.filter { !named.matches($0) }
             guard try await target.histories(of: others).contains(where: \.isCopy) else { return }

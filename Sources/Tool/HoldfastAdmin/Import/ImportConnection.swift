@@ -7,7 +7,6 @@ import HoldfastTLS
 import HoldfastWire
 import NIOCore
 import NIOPosix
-import NIOSSL
 
 typealias Words = [[UInt8]]
 
@@ -70,11 +69,7 @@ struct ImportConnection: Sendable {
         try await cluster.identify(node)
         var standalone = node
         standalone.clusterPort = node.standalonePort
-        connection = RESPConnection(
-            to: standalone,
-            using: cluster.encryption,
-            timeout: Self.timeout
-        )
+        connection = cluster.connect(to: standalone, timeout: Self.timeout)
         do {
             // A command on keys waits until the node knows whether it needs a login.
             _ = try await connection.send(["TYPE", ""])

@@ -1,7 +1,6 @@
 // Sends the steps of an import to the cluster (`Imports` in `Keyspace`). Each can be repeated, if
 // need be at another node.
 
-import ClusterConfig
 package import ClusterStatus
 import HoldfastWire
 import Keyspace

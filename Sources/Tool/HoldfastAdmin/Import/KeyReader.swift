@@ -371,10 +371,14 @@ package struct KeyScan {
     let pattern: String?
     /// If set, all other keys are left out.
     let sessions: SessionNames?
-    package var progress: ((_ label: String, _ done: Int, _ total: Int) -> Void)?
+    let progress: ProgressHandler?
 
-    package init(pattern: String? = nil, sessions: SessionNames? = nil) {
-        (self.pattern, self.sessions) = (pattern, sessions)
+    package init(
+        pattern: String? = nil,
+        sessions: SessionNames? = nil,
+        progress: ProgressHandler? = nil
+    ) {
+        (self.pattern, self.sessions, self.progress) = (pattern, sessions, progress)
     }
 
     /// The option that chooses the keys.

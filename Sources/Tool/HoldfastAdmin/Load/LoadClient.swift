@@ -19,6 +19,7 @@ final class LoadClient {
     private static let lifetime = "600"
 
     private let plan: LoadPlan
+    private let writePercent: Int
     private let target: LoadTarget
     private let handler: RequestHandler
     private let loop: any EventLoop
@@ -45,8 +46,8 @@ final class LoadClient {
         _ handler: NIOLoopBound<RequestHandler>
     ) {
         (self.plan, self.target, random) = (plan, target, UInt64(seed))
-        (self.handler, loop) = (handler.value, handler.eventLoop)
-        value = (0..<plan.valueBytes).map { UInt8(ascii: "a") + UInt8($0 % 26) }
+        (self.handler, loop, writePercent) = (handler.value, handler.eventLoop, plan.writes ?? 50)
+        value = (0..<plan.size).map { UInt8(ascii: "a") + UInt8($0 % 26) }
         sessions = plan.workload == .sessions ? SessionWorkload(value: value) : nil
     }
 
@@ -55,7 +56,7 @@ final class LoadClient {
     /// Writes initial values, or creates sessions. Error replies only count in the result.
     func fill(_ keys: ArraySlice<[UInt8]>, _ filled: EventLoopPromise<Void>) {
         // A test that only writes needs no initial values.
-        guard !keys.isEmpty, plan.writes < 100 || sessions != nil else { return filled.succeed() }
+        guard !keys.isEmpty, writePercent < 100 || sessions != nil else { return filled.succeed() }
         for (number, key) in zip(keys.indices, keys.prefix(Self.fillingBatch)) {
             add(sessions?.initialLogin(number, of: key, now: .now()), orWrite: key)
         }
@@ -113,7 +114,7 @@ final class LoadClient {
         for _ in 0..<plan.pipeline {
             let (key, percentile) = (keys[nextRandom(keys.count)], nextRandom(100))
             let request = sessions?.request(percentile, subject: key, now: now)
-            add(request ?? (percentile < plan.writes ? nil : [Self.get, key]), orWrite: key)
+            add(request ?? (percentile < writePercent ? nil : [Self.get, key]), orWrite: key)
         }
         sendBatch { [self] error in
             guard error != nil else { return sendNext() }

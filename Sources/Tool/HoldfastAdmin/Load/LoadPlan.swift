@@ -1,8 +1,10 @@
 // The settings and results of a load test.
 
+import ArgumentParser
+import ClusterConfig
 package import ClusterStatus
 
-package enum LoadWorkload: String, CaseIterable, Sendable {
+package enum LoadWorkload: String, CaseIterable, Sendable, ExpressibleByArgument {
     case keys, sessions
 
     /// The kinds of requests, in the order of the report.
@@ -24,24 +26,63 @@ package enum LoadRequestKind: Int, CaseIterable, Sendable {
     case touches
 }
 
-package struct LoadPlan: Sendable {
+/// The options of `holdfast bench`.
+package struct LoadPlan: ParsableArguments, Sendable {
+    @Option(help: "What the clients use.")
     package var workload = LoadWorkload.keys
-    /// Connections, distributed over the nodes.
+
+    @Option(help: "Number of connections.")
     package var clients = 50
-    /// Requests that a client sends without waiting for replies.
-    package var pipeline = 1
-    package var duration = Duration.seconds(10)
-    /// Total requests per second across all clients; `nil` for as many as possible.
-    package var rate: Double?
-    /// Percentage of writes in the key workload.
-    package var writes = 50
-    package var valueBytes = 256
-    /// Keys, or subjects with one initial session each.
-    package var keyCount = 10_000
-    /// Whether to use the standalone port, at which each node serves all keys.
-    package var isStandalone = false
+
+    @Option(help: "Duration: seconds, or such as 5m (default: 10).", transform: Seconds.count)
+    package var seconds = 10
+
+    @Option(help: "Percentage of writes in the key workload (default: 50).")
+    var writes: Int?
+
+    @Option(help: "Total requests per second across all clients.")
+    var rate: Double?
+
+    @Option(help: "Requests that a client sends without waiting for replies.")
+    var pipeline = 1
+
+    @Option(
+        help: "Size of a value, or of a session's field: bytes, or such as 4KiB (default: 256).",
+        transform: { try ByteSize($0, in: 1...1 << 20).bytes }
+    )
+    var size = 256
+
+    @Option(help: "Number of keys, or of initial sessions.")
+    var keys = 10_000
+
+    @Flag(help: "Use the standalone ports, at which each node serves all keys.")
+    var standalone = false
+
+    var duration: Duration { .seconds(seconds) }
 
     package init() {}
+
+    package func validate() throws {
+        try check(clients, 1...20_000, "clients")
+        try check(seconds, 1...86_400, "seconds")
+        try check(writes ?? 0, 0...100, "writes")
+        guard writes == nil || workload == .keys else {
+            throw ValidationError("--writes is only for the key workload")
+        }
+        try check(pipeline, 1...1_000, "pipeline")
+        // A session has at most 64 KiB.
+        try check(size, 1...(workload == .keys ? 1_048_576 : 60_000), "size")
+        try check(keys, 1...10_000_000, "keys")
+        guard rate.map({ 0.1...10_000_000 ~= $0 }) ?? true else {
+            throw ValidationError("--rate must be 0.1 to 10000000")
+        }
+    }
+
+    private func check(_ value: Int, _ range: ClosedRange<Int>, _ name: String) throws {
+        guard range.contains(value) else {
+            throw ValidationError("--\(name) must be \(range.lowerBound) to \(range.upperBound)")
+        }
+    }
 }
 
 /// The latencies of one kind of request, in microseconds.

@@ -42,7 +42,7 @@ package struct LoadTest: Sendable {
         let answering = Set(status.nodes.filter { $0.problem == nil }.map(\.id))
         let isTogether = plan.workload == .keys && status.nodes.contains(where: \.isTogether)
         var keys = [[[UInt8]]](repeating: [], count: cluster.groupCount)
-        for number in 0..<plan.keyCount {
+        for number in 0..<plan.keys {
             let key = Array("bench:\(number)".utf8)
             let slot = isTogether ? 0 : HashSlot.of(key)
             keys[HashSlot.group(of: slot, groupCount: cluster.groupCount)].append(key)
@@ -50,7 +50,7 @@ package struct LoadTest: Sendable {
         self.keys = keys
         targets = cluster.nodes.filter { answering.contains($0.number) }.map { node in
             var node = node
-            if plan.isStandalone { node.clusterPort = node.standalonePort }
+            if plan.standalone { node.clusterPort = node.standalonePort }
             return LoadTarget(node)
         }
         leaders = keys.indices.map { status.leader(of: $0)?.id }
@@ -64,7 +64,7 @@ package struct LoadTest: Sendable {
     private func assignKeys(_ leaders: [UInt64?]) {
         for target in targets {
             target.keys = keys.indices
-                .filter { plan.isStandalone || leaders[$0] == target.node.number }
+                .filter { plan.standalone || leaders[$0] == target.node.number }
                 .flatMap { keys[$0] }
         }
     }

@@ -18,11 +18,8 @@ import Sealing
 
 /// The members that an operator wants in all groups.
 package enum MembershipGoal: Hashable, Sendable {
-    /// The node is a voter.
     case voter(NodeConfiguration)
-    /// The node is a learner.
     case learner(NodeConfiguration)
-    /// The node is not a member.
     case absent(NodeID)
     /// The second node is a voter, and the first is not a member.
     case replaced(NodeID, by: NodeConfiguration)

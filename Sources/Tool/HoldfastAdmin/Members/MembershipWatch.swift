@@ -8,7 +8,6 @@
 
 import ClusterStatus
 
-/// Tracks one membership change.
 package struct MembershipWatch {
     /// When to stop checking.
     package enum Limit: Hashable, Sendable {
@@ -19,7 +18,6 @@ package struct MembershipWatch {
     }
 
     package enum Verdict: Hashable, Sendable {
-        /// Check again.
         case checkAgain
         /// All groups have the requested members.
         case done
@@ -125,7 +123,6 @@ extension GroupProgress {
         }
     }
 
-    /// Whether the group has accepted the change.
     fileprivate var isAccepted: Bool {
         switch self {
         case .done, .waiting, .needsCommand: true
@@ -155,7 +152,6 @@ extension [GroupProgress] {
     }
 }
 
-/// The progress of one group.
 package enum GroupProgress: Hashable, Sendable {
     case done
     /// In progress. Carries the new member's progress if the group is waiting for it to catch up.
@@ -180,11 +176,6 @@ package struct CatchingUp: Hashable, Sendable {
     /// Bytes of a snapshot that the member has received so far, during a transfer.
     package var snapshotBytes: UInt64?
 
-    package init(match: UInt64, lacks: UInt64, snapshotBytes: UInt64? = nil) {
-        self.match = match
-        self.lacks = lacks
-        self.snapshotBytes = snapshotBytes
-    }
 }
 
 extension CatchingUp {

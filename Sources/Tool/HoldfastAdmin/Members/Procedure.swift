@@ -213,7 +213,7 @@ package struct Procedure {
                 let mayPass = !view.leaderless.isEmpty && !view.reports.isEmpty
                 guard mayPass, now < stageBegan + Self.leaderPatience else {
                     let joined = hasJoined ? "the new node stays a member, but " : ""
-                    return stop(.refused("\(joined)nothing was moved: \(error.text)"))
+                    return stop(.refused("\(joined)nothing was moved: \(error)"))
                 }
             }
         }

@@ -5,13 +5,6 @@ package import ClusterStatus
 package import RaftCore
 package import Routing
 
-/// Why the groups cannot be moved now.
-struct RebalanceError: Error, Hashable {
-    let text: String
-
-    init(_ text: String) { self.text = text }
-}
-
 package struct Rebalance {
     /// Where the groups were at the start.
     package let before: [GroupPlan]
@@ -30,12 +23,12 @@ package struct Rebalance {
         draining: Set<NodeID>,
         _ view: MembershipView,
         options: String
-    ) throws(RebalanceError) {
+    ) throws(AdminFailure) {
         guard view.leaderless.isEmpty else {
-            throw RebalanceError("no leader answers in \(view.leaderless.asGroups)\(view.causes)")
+            throw .refused("no leader answers in \(view.leaderless.asGroups)\(view.causes)")
         }
         guard configuration.replicas != nil else {
-            throw RebalanceError(
+            throw .refused(
                 "the configuration has no 'replicas', the number of nodes for each group"
             )
         }
@@ -52,16 +45,16 @@ package struct Rebalance {
             try self.init(configuration, on: wanted.filter(view.isAnswering), view)
         } catch {
             guard !down.isEmpty else { throw error }
-            throw RebalanceError(
+            throw .refused(
                 "\(silence(down)). Start what is down; with the others "
-                    + "alone, \(error.text)"
+                    + "alone, \(error)"
             )
         }
         let voting = down.filter { view.roles(of: $0).contains { !$0.isLearner } }
         guard voting.isEmpty else {
             // This is the plan that was just made, so the command is not refused in turn.
             let drains = draining.union(voting).sorted().map { " --drain id:\($0.rawValue)" }
-            throw RebalanceError(
+            throw .refused(
                 "\(silence(voting)). Start what is down, or first move its groups away with: "
                     + "holdfast rebalance\(drains.joined())\(options)"
             )
@@ -79,12 +72,12 @@ package struct Rebalance {
     }
 
     private init(_ configuration: ClusterConfiguration, on ids: [NodeID], _ view: MembershipView)
-        throws(RebalanceError)
+        throws(AdminFailure)
     {
         if let unlisted = ids.first(where: { configuration.node($0) == nil }),
             configuration.nodes.contains(where: { $0.zone != nil })
         {
-            throw RebalanceError(
+            throw .refused(
                 "the zone of \(view.name(of: unlisted)) is unknown: add that member to the "
                     + "configuration"
             )
@@ -103,7 +96,7 @@ package struct Rebalance {
         } catch {
             let zones = Set(ids.map { configuration.node($0)?.zone ?? "\($0)" })
             let isShort = zones.count < configuration.replicas ?? 0
-            throw RebalanceError(
+            throw .refused(
                 "\(error)" + (isShort ? "; add a node first (docs/operations/members.md)" : "")
             )
         }
@@ -124,12 +117,12 @@ package struct Rebalance {
         plans.indices.filter { $0 == 0 || plans[$0].voters.contains(id) }
     }
 
-    private func checkRoom(of node: NodeReport) throws(RebalanceError) {
+    private func checkRoom(of node: NodeReport) throws(AdminFailure) {
         let arriving = arriving(at: NodeID(node.id))
         guard !arriving.isEmpty else { return }
         let memory = held(by: NodeID(node.id)).reduce(0) { $0 + bytes[$1] }
         guard node.memoryBytesMax == 0 || memory < node.memoryBytesMax else {
-            throw RebalanceError(
+            throw .refused(
                 "\(node.name) would hold \(memory) bytes, but its 'limits.max-memory' is "
                     + "\(node.memoryBytesMax): raise it, or add a node"
             )
@@ -137,7 +130,7 @@ package struct Rebalance {
         // Two snapshots, and a third while it is written.
         let disk = 3 * arriving.reduce(0) { $0 + bytes[$1] }
         guard node.disk == .ok, node.diskFreeBytes.map({ $0 >= disk }) ?? true else {
-            throw RebalanceError(
+            throw .refused(
                 "\(node.name) needs \(disk) more bytes on its disk, beyond 'disk.low', but has "
                     + "\(node.diskFreeBytes ?? 0) free: free some space, or add a node"
             )

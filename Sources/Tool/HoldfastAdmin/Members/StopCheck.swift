@@ -1,6 +1,5 @@
 // Checks whether a node may be stopped now: each of its groups must keep a majority without it.
 
-import ClusterConfig
 package import ClusterStatus
 package import RaftCore
 
@@ -48,8 +47,7 @@ package enum StopCheck {
             !ids.contains(voter.id) && !healthy.contains { $0.id == voter.id }
         }
         guard !missing.isEmpty else { return "it is needed for a majority" }
-        let names = missing.map { view.node($0.id)?.name ?? "node \($0.id.rawValue)" }
-            .joined(separator: ", ")
+        let names = missing.map { view.name(of: $0.id) }.joined(separator: ", ")
         let verb = missing.count == 1 ? "is" : "are"
         return "without it there is no majority: "
             + "\(names) \(verb) down, stopping, behind, badly connected, or cannot store data"

@@ -60,8 +60,8 @@ package struct SettingsRun {
             report(.done(step))
         }
         // The step may have ended this process's login, and is stored in any case.
-        if movesDatabases, let reply = try? await cluster.administer(["APPS", "LIST"]) {
-            for app in stored.settings.apps { try AppListing(reply)?.checkReturns(of: app) }
+        if movesDatabases, let listing = try? await cluster.listing() {
+            for app in stored.settings.apps { try listing.checkReturns(of: app) }
         }
         return plan
     }

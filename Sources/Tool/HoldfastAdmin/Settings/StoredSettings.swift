@@ -48,22 +48,15 @@ package struct StoredSettings: Sendable {
 
 extension StoredSettings {
     package init(of cluster: KnownCluster) async throws(AdminFailure) {
-        let unexpected = AdminFailure.unavailable(
-            "a node sent an unexpected reply: is it holdfastd?"
-        )
-        guard let usage = AppListing(try await cluster.administer(["APPS", "LIST"])),
-            case .array(let policies) = try await cluster.administer(["POLICY", "LIST"]),
-            case .array(let rules) = try await cluster.administer(["SESSION-KEYS", "LIST"])
-        else { throw unexpected }
-        self.init(usage: usage)
+        self.init(usage: try await cluster.listing())
         settings.apps = usage.apps.map(AppSetting.init)
-        settings.users = try await Users(of: cluster).list().map(UserSetting.init)
-        for fields in policies.map(ReplyFields.init) {
-            guard let listed = try? ListedPolicy(.map(fields.pairs)) else { throw unexpected }
+        settings.users = try await Users(of: cluster).list()
+        for fields in try await cluster.list("POLICY") {
+            guard let listed = try? ListedPolicy(.map(fields.pairs)) else { throw .unexpectedReply }
             settings.policies.append(PolicySetting(listed))
             if !listed.isEverywhere { partial.insert(PolicySetting(listed).title) }
         }
-        for fields in rules.map(ReplyFields.init) {
+        for fields in try await cluster.rules() {
             let rule = RuleSetting(fields)
             warnings[rule.title] = fields.text("warning")
             // The list has each version of a partial rule.

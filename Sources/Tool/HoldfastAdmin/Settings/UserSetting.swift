@@ -1,14 +1,16 @@
 // A user as a setting.
 
 package import Bytes
+import ClusterStatus
 
 package struct UserSetting: Setting {
     package static let passwordBytesMin = 12
 
-    var name: String
-    var role: String
+    package var name: String
+    package var role: String
     var app: String
-    var isEnabled: Bool
+    package var isEnabled: Bool
+    package var passwordCount: UInt64 = 1
     /// `nil` keeps the present one.
     var password: String?
 
@@ -16,11 +18,14 @@ package struct UserSetting: Setting {
         (self.name, self.role, self.app, self.isEnabled) = (name, role, app ?? "default", isEnabled)
     }
 
+    /// `nil` for the default one.
+    package var application: String? { app == "default" ? nil : app }
+
     package var title: String { "user '\(name)'" }
 
     package var properties: KeyValuePairs<String, JSON> {
         [
-            "role": .text(role), "app": app == "default" ? .null : .text(app),
+            "role": .text(role), "app": .text(application),
             "enabled": isEnabled ? .null : .flag(false),
         ]
     }
@@ -45,12 +50,10 @@ package struct UserSetting: Setting {
 }
 
 extension UserSetting {
-    init(_ user: Users.Listed) {
-        self.init(
-            name: user.name,
-            role: user.role,
-            app: user.application,
-            isEnabled: user.isEnabled
-        )
+    init?(_ listed: ReplyFields) {
+        guard let name = listed.text("name"), let role = listed.text("role") else { return nil }
+        let isEnabled = listed.text("state") == "on"
+        self.init(name: name, role: role, app: listed.text("app"), isEnabled: isEnabled)
+        passwordCount = listed.number("passwords") ?? 1
     }
 }

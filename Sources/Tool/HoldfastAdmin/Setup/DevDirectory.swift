@@ -1,24 +1,53 @@
 // Prepares the directory of `holdfast dev`: a configuration, keys, and for each node a data
 // directory and a log. A directory that an earlier run has left is used as it is.
 
+package import ArgumentParser
 package import ClusterConfig
 import FoundationEssentials
 import Glibc
-import NodeBasics
+package import NodeBasics
+import Transport
 
 package final class DevDirectory {
     /// The choices of the command line; `nil` for the default, or for what the directory has.
-    package struct Options {
-        var nodeCount: Int?
-        var host: String?
-        /// The first cluster port; 0 for any that is free.
-        var port: Int?
-        /// Further lines of the configuration.
-        package var settings: [String] = []
-        package var isInsecure = false
+    package struct Options: ParsableArguments {
+        @Option(help: "The number of nodes: 1, 3 or 5 (default: 3).")
+        var nodes: Int?
 
-        package init(nodeCount: Int?, host: String?, port: Int?) {
-            (self.nodeCount, self.host, self.port) = (nodeCount, host, port)
+        @Option(
+            help: """
+                The first node's cluster port; 0 for any free ports (default: \
+                \(NewCluster.defaultPort)). Its standalone, peer, HTTP and Sentinel ports are 100, \
+                200, 300 and 400 higher, and each further node's ports one higher.
+                """
+        )
+        package var port: Int?
+
+        @Option(
+            help: """
+                The address to listen on (default: 127.0.0.1). Beyond loopback, it needs --insecure.
+                """
+        )
+        var host: String?
+
+        @Flag(help: "Serve everyone who reaches the ports, without TLS, as in a container.")
+        package var insecure = false
+
+        @Option(
+            name: .customLong("set"),
+            help: "A line of the configuration, such as 'groups: 2'. Can be repeated."
+        )
+        var settings: [String] = []
+
+        package init() {}
+
+        package func validate() throws {
+            guard [1, 3, 5].contains(nodes ?? 3) else {
+                throw ValidationError("--nodes must be 1, 3 or 5")
+            }
+            guard (0...65_000).contains(port ?? 0) else {
+                throw ValidationError("--port must be from 0 to 65000")
+            }
         }
     }
 
@@ -37,7 +66,7 @@ package final class DevDirectory {
 
     /// Opens or creates the absolute path `kept`, or else a temporary directory. It stays locked
     /// until the process ends.
-    package init(_ kept: String?, _ options: Options) throws(SetupError) {
+    package init(_ kept: String?, _ options: Options) throws(FatalReason) {
         isTemporary = kept == nil
         if let kept, access("\(kept)/\(Self.configurationName)", F_OK) == 0 {
             path = kept
@@ -58,31 +87,29 @@ package final class DevDirectory {
     }
 
     /// Removes the directory if it is temporary. No node may run.
-    package func removeIfTemporary() throws(SetupError) {
+    package func removeIfTemporary() throws(FatalReason) {
         guard isTemporary else { return }
         do {
             try FileManager.default.removeItem(atPath: path)
         } catch {
-            throw SetupError(.disk("\(path) cannot be removed: \(error.systemReason)"))
+            throw .disk("\(path) cannot be removed: \(error.systemReason)")
         }
     }
 
-    private static func newCluster(_ options: Options) throws(SetupError) -> NewCluster {
+    private static func newCluster(_ options: Options) throws(FatalReason) -> NewCluster {
         let host: String
         do {
             host = try HostName.parse(options.host ?? "127.0.0.1")
         } catch {
-            throw SetupError(.usage("--host \(error.problem)"))
+            throw .usage("--host \(error.problem)")
         }
-        guard HostName.isLoopback(host) || options.isInsecure else {
-            throw SetupError(
-                .usage(
-                    "at --host \(host), everyone who reaches the ports could read and end all "
-                        + "sessions: accept that with --insecure, or use 'holdfast init'"
-                )
+        guard HostName.isLoopback(host) || options.insecure else {
+            throw .usage(
+                "at --host \(host), everyone who reaches the ports could read and end all "
+                    + "sessions: accept that with --insecure, or use 'holdfast init'"
             )
         }
-        let count = options.nodeCount ?? 3
+        let count = options.nodes ?? 3
         let ports = { (first: Int) in
             (0..<5).flatMap { kind in
                 (0..<count).map { first + kind * NewCluster.portDistance + $0 }
@@ -91,7 +118,7 @@ package final class DevDirectory {
         var port = options.port ?? NewCluster.defaultPort
         if port == 0 {
             let candidates = (0..<100).map { _ in Int.random(in: anyPorts) }
-            port = candidates.first { !ports($0).contains(where: isInUse) } ?? candidates[0]
+            port = candidates.first { !ports($0).contains(where: Ports.isInUse) } ?? candidates[0]
         }
         try requireFree(ports(port), advice: "pass --port N, or --port 0 for any free ports")
         var lines = [
@@ -114,25 +141,22 @@ package final class DevDirectory {
         )
     }
 
-    private static func read(
-        _ path: String,
-        _ options: Options
-    ) throws(SetupError) -> ClusterConfiguration {
+    private static func read(_ path: String, _ options: Options) throws(FatalReason)
+        -> ClusterConfiguration
+    {
         let configuration: ClusterConfiguration
         do {
             configuration = try ClusterConfiguration(path: path)
         } catch {
-            throw SetupError(.configuration("\(error)"))
+            throw .configuration("\(error)")
         }
         let text = (try? ClusterConfiguration.read(path)) ?? ""
         if let new = options.settings.first(where: { !text.contains("\n\($0)\n") }) {
-            throw SetupError(
-                .usage("\(path) was created without '\(new)': edit it, or name another directory")
-            )
+            throw .usage("\(path) was created without '\(new)': edit it, or name another directory")
         }
         let nodes = configuration.nodes
         let choices = [
-            ("--nodes", options.nodeCount.map(String.init), "\(nodes.count)"),
+            ("--nodes", options.nodes.map(String.init), "\(nodes.count)"),
             ("--host", options.host.map { (try? HostName.parse($0)) ?? $0 }, nodes[0].host),
             (
                 "--port", options.port == 0 ? nil : options.port.map(String.init),
@@ -140,11 +164,9 @@ package final class DevDirectory {
             ),
         ]
         for case (let flag, let wanted?, let stored) in choices where wanted != stored {
-            throw SetupError(
-                .usage(
-                    "\(path) was created with \(flag) \(stored): omit \(flag), or name another "
-                        + "directory"
-                )
+            throw FatalReason.usage(
+                "\(path) was created with \(flag) \(stored): omit \(flag), or name another "
+                    + "directory"
             )
         }
         try requireFree(
@@ -155,37 +177,18 @@ package final class DevDirectory {
         return configuration
     }
 
-    private static func requireFree(_ ports: [Int], advice: String) throws(SetupError) {
-        guard let port = ports.first(where: isInUse) else { return }
-        throw SetupError(
-            .unavailable("port \(port) is in use: stop the program that uses it, or \(advice)")
-        )
+    private static func requireFree(_ ports: [Int], advice: String) throws(FatalReason) {
+        guard let port = ports.first(where: Ports.isInUse) else { return }
+        throw .unavailable("port \(port) is in use: stop the program that uses it, or \(advice)")
     }
 
-    /// Whether a program listens on the port, at any IPv4 address. A node reports other conflicts.
-    package static func isInUse(_ port: Int) -> Bool {
-        let handle = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        defer { close(handle) }
-        var one: CInt = 1
-        setsockopt(handle, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<CInt>.size))
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = UInt16(truncatingIfNeeded: port).bigEndian
-        return withUnsafeBytes(of: &address) { bytes in
-            let generic = bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self)
-            return bind(handle, generic, socklen_t(bytes.count)) != 0 && errno == EADDRINUSE
-        }
-    }
-
-    private static func createTemporary() throws(SetupError) -> String {
+    private static func createTemporary() throws(FatalReason) -> String {
         let variable = getenv("TMPDIR").map { String(cString: $0) } ?? ""
         let parent = variable.hasPrefix("/") ? variable : "/tmp"
         var template = Array("\(parent)/holdfast-dev-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
             let reason = String(cString: strerror(errno))
-            throw SetupError(
-                .disk("no directory can be created in \(parent): \(reason). Pass --data DIR")
-            )
+            throw .disk("no directory can be created in \(parent): \(reason). Pass --data DIR")
         }
         return String(
             decoding: template.dropLast().map(UInt8.init(truncatingIfNeeded:)),
@@ -193,12 +196,10 @@ package final class DevDirectory {
         )
     }
 
-    private static func lock(_ path: String) throws(SetupError) {
+    private static func lock(_ path: String) throws(FatalReason) {
         let directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         // Other failures are left to the nodes, which lock their own directories.
         guard flock(directory, LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK else { return }
-        throw SetupError(
-            .refused("another 'holdfast dev' uses \(path): stop it, or name another directory")
-        )
+        throw .refused("another 'holdfast dev' uses \(path): stop it, or name another directory")
     }
 }

@@ -3,11 +3,10 @@
 // No node must outlive this process, even if it is killed. So each node reads from a pipe that only
 // this process can write to, and stops when the pipe is closed.
 
-import Bytes
 package import ClusterConfig
 import FoundationEssentials
 import Glibc
-import NodeBasics
+package import NodeBasics
 package import Sealing
 import TextFiles
 
@@ -35,12 +34,12 @@ package final class DevNodes {
         return access(sibling, X_OK) == 0 ? sibling : "holdfastd"
     }
 
-    package func start(_ node: NodeConfiguration) throws(SetupError) {
+    package func start(_ node: NodeConfiguration) throws(FatalReason) {
         let path = directory.log(of: node)
         let log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard log >= 0, lifeline[0] >= 0 || pipe(&lifeline) == 0 else {
             let reason = String(cString: strerror(errno))
-            throw SetupError(.disk("\(path) cannot be opened: \(reason)"))
+            throw .disk("\(path) cannot be opened: \(reason)")
         }
         defer { close(log) }
         for end in lifeline { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
@@ -58,11 +57,9 @@ package final class DevNodes {
                 errorOutput: log
             )
         } catch {
-            throw SetupError(
-                .unavailable(
-                    "\(arguments[0]) cannot be started: \(error.reason). Put holdfastd next to "
-                        + "holdfast, or in PATH"
-                )
+            throw .unavailable(
+                "\(arguments[0]) cannot be started: \(error.reason). Put holdfastd next to "
+                    + "holdfast, or in PATH"
             )
         }
     }

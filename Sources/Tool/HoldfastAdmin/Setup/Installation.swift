@@ -2,7 +2,7 @@
 
 import Glibc
 import LogStore
-import NodeBasics
+package import NodeBasics
 import TextFiles
 
 package struct Installation {
@@ -13,24 +13,24 @@ package struct Installation {
 
     package var paths: [String] { written.map(\.path) }
 
-    package init(in directory: String) throws(SetupError) {
+    package init(in directory: String) throws(FatalReason) {
         try NewCluster.createDirectory(directory)
         group = FileStatus(directory)?.inheritedGroup
     }
 
     /// Returns the text of a file; `nil` if there is none.
-    package static func text(at path: String) throws(SetupError) -> String? {
+    package static func text(at path: String) throws(FatalReason) -> String? {
         guard access(path, F_OK) == 0 || errno != ENOENT else { return nil }
         do {
             return try FileText.read(path, bytesMax: Invitation.bytesMax)
         } catch {
-            throw SetupError(.disk("\(path) cannot be read: \(error.reason). Run this as root"))
+            throw .disk("\(path) cannot be read: \(error.reason). Run this as root")
         }
     }
 
     /// Does nothing if the file has this text. Only its owner and the service can read a secret.
     package mutating func write(_ text: String, to path: String, isSecret: Bool = false)
-        throws(SetupError)
+        throws(FatalReason)
     {
         let old = try Self.text(at: path)
         guard old?.trimmedLines != text.trimmedLines else { return }
@@ -48,7 +48,7 @@ package struct Installation {
 
     /// Creates and syncs a file that must not exist. `mode` overrides the umask.
     static func create(_ path: String, with text: String, mode: mode_t, group: UInt32? = nil)
-        throws(SetupError)
+        throws(FatalReason)
     {
         let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw NewCluster.cannotCreate(path) }
@@ -73,11 +73,11 @@ package struct Installation {
     }
 
     /// Makes the files durable. The previous version of `kept` stays beside it.
-    package func finish(keeping kept: String? = nil) throws(SetupError) {
+    package func finish(keeping kept: String? = nil) throws(FatalReason) {
         for path in paths {
             if path != kept { unlink(path + ".previous") }
             do { try DurableFile.syncNames(beside: path) } catch {
-                throw SetupError(.disk("\(error)"))
+                throw .disk("\(error)")
             }
         }
     }

@@ -5,7 +5,7 @@ import Bytes
 import FoundationEssentials
 import HoldfastTLS
 import NIOSSL
-import NodeBasics
+package import NodeBasics
 import TextFiles
 
 package struct Invitation: Codable, Equatable, Sendable {
@@ -54,9 +54,9 @@ package struct Invitation: Codable, Equatable, Sendable {
     }
 
     /// Ignores text around the marks, such as a login's banner. Errors never quote the input.
-    package init(parsing text: String) throws(SetupError) {
-        func refusal(_ cause: String) -> SetupError {
-            SetupError(.damage("nothing was changed: \(cause)"))
+    package init(parsing text: String) throws(FatalReason) {
+        func refusal(_ cause: String) -> FatalReason {
+            FatalReason.damage("nothing was changed: \(cause)")
         }
         let lines = text.trimmedLines.map {
             String(decoding: $0.utf8.drop { $0 <= 0x20 }, as: UTF8.self)

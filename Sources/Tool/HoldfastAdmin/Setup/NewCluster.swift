@@ -11,13 +11,6 @@ package import NodeBasics
 import RaftCore
 import Sealing
 
-/// The reason why a cluster was not set up.
-package struct SetupError: Error {
-    package let reason: FatalReason
-
-    package init(_ reason: FatalReason) { self.reason = reason }
-}
-
 package struct NewCluster {
     /// A node's standalone, peer, HTTP and Sentinel port follow its cluster port at this distance.
     package static let portDistance = 100
@@ -38,29 +31,25 @@ package struct NewCluster {
         groups: Int? = nil,
         memory: String? = nil,
         hasSentinel: Bool = false
-    ) throws(SetupError) {
+    ) throws(FatalReason) {
         guard (1...(replicas == nil ? 7 : 32)).contains(hosts.count) else {
-            throw SetupError(
-                .usage(
-                    "a cluster has 1 to 7 nodes, not \(hosts.count): name 3 or 5, or up to 32 with "
-                        + "--replicas 3"
-                )
+            throw .usage(
+                "a cluster has 1 to 7 nodes, not \(hosts.count): name 3 or 5, or up to 32 with "
+                    + "--replicas 3"
             )
         }
         for (what, list) in [("names", names), ("zones", zones)]
         where !list.isEmpty && list.count != hosts.count {
-            throw SetupError(.usage("--\(what) has \(list.count) \(what) for \(hosts.count) hosts"))
+            throw .usage("--\(what) has \(list.count) \(what) for \(hosts.count) hosts")
         }
         guard zones.isEmpty || replicas != nil else {
-            throw SetupError(
-                .usage("--zones needs --replicas: without it, every node has all data")
-            )
+            throw .usage("--zones needs --replicas: without it, every node has all data")
         }
         let hosts = try hosts.map(Self.parseHost)
         guard hosts.allSatisfy(HostName.isLoopback) || !hosts.contains(where: HostName.isLoopback)
         else {
-            throw SetupError(
-                .usage("other machines cannot reach a loopback address: name this machine instead")
+            throw .usage(
+                "other machines cannot reach a loopback address: name this machine instead"
             )
         }
         var settings = """
@@ -150,20 +139,18 @@ package struct NewCluster {
         HostName.isAddress(host) || HostName.isLoopback(host) ? nil : "0.0.0.0"
     }
 
-    static func parseHost(_ text: String) throws(SetupError) -> String {
+    static func parseHost(_ text: String) throws(FatalReason) -> String {
         do {
             let host = try HostName.parseForCertificate(text)
             if !host.hasPrefix("*") { return host }
         } catch {
             if (try? HostName.parse(text)) == nil {
-                throw SetupError(.usage("a host \(error.problem)"))
+                throw .usage("a host \(error.problem)")
             }
         }
-        throw SetupError(
-            .usage(
-                "'\(text)' is not the name or address of one machine: give what clients and the "
-                    + "other nodes connect to, in ASCII, such as db1.example.com or 10.0.0.5"
-            )
+        throw .usage(
+            "'\(text)' is not the name or address of one machine: give what clients and the "
+                + "other nodes connect to, in ASCII, such as db1.example.com or 10.0.0.5"
         )
     }
 
@@ -172,27 +159,25 @@ package struct NewCluster {
     package func write(
         to directory: String,
         as name: String = ClusterConfiguration.fileName
-    ) throws(SetupError) -> ClusterConfiguration {
+    ) throws(FatalReason) -> ClusterConfiguration {
         let path = "\(directory)/\(name)"
         let keys = "\(directory)/\(Self.keysName)"
         let configuration: ClusterConfiguration
         do {
             configuration = try ClusterConfiguration(yaml: yaml, file: path)
         } catch {
-            throw SetupError(.usage("the configuration would be invalid: \(error.problem)"))
+            throw .usage("the configuration would be invalid: \(error.problem)")
         }
         do {
             _ = try configuration.planner(for: configuration.nodes)
         } catch {
-            throw SetupError(.usage("the groups cannot be placed: \(error)"))
+            throw .usage("the groups cannot be placed: \(error)")
         }
         for file in [keys, path] where faccessat(AT_FDCWD, file, F_OK, AT_SYMLINK_NOFOLLOW) == 0 {
-            throw SetupError(
-                .refused(
-                    "\(file) exists, and nothing was changed: a cluster may depend on it. For "
-                        + "another cluster, name another directory. To start over, delete \(name), "
-                        + "\(Self.keysName) and the data of all nodes first"
-                )
+            throw .refused(
+                "\(file) exists, and nothing was changed: a cluster may depend on it. For "
+                    + "another cluster, name another directory. To start over, delete \(name), "
+                    + "\(Self.keysName) and the data of all nodes first"
             )
         }
         try Self.createDirectory(directory)
@@ -204,12 +189,12 @@ package struct NewCluster {
             try KeyFile.create(KeyRing(active: .now), at: keys, for: group)
         } catch {
             unlink(path)
-            throw SetupError(.disk("\(error)"))
+            throw .disk("\(error)")
         }
         return configuration
     }
 
-    static func createDirectory(_ path: String) throws(SetupError) {
+    static func createDirectory(_ path: String) throws(FatalReason) {
         do {
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         } catch {
@@ -217,13 +202,11 @@ package struct NewCluster {
         }
     }
 
-    static func cannotCreate(_ path: String, _ reason: String? = nil) -> SetupError {
+    static func cannotCreate(_ path: String, _ reason: String? = nil) -> FatalReason {
         let reason = reason ?? String(cString: strerror(errno))
-        return SetupError(
-            .disk(
-                "\(path) cannot be created: \(reason). Run this as a user who may write there "
-                    + "(sudo), or name another directory"
-            )
+        return FatalReason.disk(
+            "\(path) cannot be created: \(reason). Run this as a user who may write there "
+                + "(sudo), or name another directory"
         )
     }
 }

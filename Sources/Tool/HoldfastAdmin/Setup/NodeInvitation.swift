@@ -5,8 +5,7 @@ package import ClusterConfig
 import ClusterStatus
 import Glibc
 import LogStore
-import NodeBasics
-import RaftCore
+package import NodeBasics
 import Sealing
 import TextFiles
 import Transport
@@ -19,7 +18,8 @@ package struct NodeInvitation {
     package let data: String
 
     /// `name` is the value of `--node`.
-    package init(_ invitation: Invitation, in directory: String, name: String?) throws(SetupError) {
+    package init(_ invitation: Invitation, in directory: String, name: String?) throws(FatalReason)
+    {
         (self.invitation, path) = (invitation, "\(directory)/\(ClusterConfiguration.fileName)")
         do {
             configuration = try ClusterConfiguration(
@@ -28,23 +28,21 @@ package struct NodeInvitation {
             )
             node = try NodeChoice(option: name, in: configuration).require().node
             data = try node.directory(overriddenBy: nil)
-        } catch StartError.reason(let reason) {
-            throw SetupError(reason)
+        } catch let reason as FatalReason {
+            throw reason
         } catch {
-            throw SetupError(
-                .configuration("the invitation's configuration cannot be used: \(error)")
-            )
+            throw .configuration("the invitation's configuration cannot be used: \(error)")
         }
     }
 
-    package func install(with files: inout Installation) throws(SetupError) {
+    package func install(with files: inout Installation) throws(FatalReason) {
         if let text = try Installation.text(at: path) {
             let id = try? ClusterConfiguration(yaml: text, file: path).cluster
             guard id == configuration.cluster else {
                 let owner =
                     id.map { "belongs to cluster \($0.text), not to \(invitation.cluster)" }
                     ?? "is not a valid configuration"
-                throw Self.refusal(
+                throw .refused(
                     "\(path) \(owner). If nothing needs it, move it and its keys away"
                 )
             }
@@ -53,7 +51,7 @@ package struct NodeInvitation {
                 Double(status.changeSeconds) + Double(status.changeNanoseconds) / 1e9
                     > invitation.createdAt
             {
-                throw Self.refusal(
+                throw .refused(
                     "the invitation is outdated: \(path) has changed since it was made. Make a new "
                         + "one, or if it is new, correct the clocks"
                 )
@@ -69,7 +67,7 @@ package struct NodeInvitation {
     /// Allows only the steps of a change of keys: newer keys come, older ones go, and the active
     /// one advances. Keys that go stay beside the file, as after `holdfast keys remove`.
     private func prepare(_ file: String, for new: String, _ files: inout Installation)
-        throws(SetupError)
+        throws(FatalReason)
     {
         guard let old = try Installation.text(at: file) else { return }
         let rings = [old, new].compactMap { try? KeyRing(decoding: Array($0.utf8)) }
@@ -78,7 +76,7 @@ package struct NodeInvitation {
             ids[1].starts(with: ids[0][start...]),
             !ids[1].drop(while: { $0 != rings[1].active }).dropFirst().contains(rings[0].active)
         else {
-            throw Self.refusal(
+            throw .refused(
                 "\(file) has newer keys than the invitation, or those of another cluster. Make a "
                     + "new one, on the node whose keys were changed last"
             )
@@ -87,19 +85,19 @@ package struct NodeInvitation {
         for id in ids[0][..<start] {
             files.willCreate(removed.path(of: id))
             do { try removed.keep(try rings[0].only(id)) } catch {
-                throw SetupError(.disk("\(error)"))
+                throw .disk("\(error)")
             }
         }
     }
 
     /// Compares the installed files with the nodes that answer; those of a new cluster may all be
     /// down. Returns the arguments of the tool that make this node a member, if it is none yet.
-    package func checkWithCluster() async throws(SetupError) -> String? {
+    package func checkWithCluster() async throws(FatalReason) -> String? {
         let view = await MembershipView.fetch(KnownCluster(configuration))
         if view.reports.isEmpty,
             let problem = view.problems.values.first(where: { $0.cause != nil })
         {
-            throw Self.refusal(
+            throw .refused(
                 "the nodes refuse the invitation (\(problem)). The keys have changed since it was "
                     + "made, or another cluster has these addresses"
             )
@@ -108,7 +106,7 @@ package struct NodeInvitation {
         if let change = view.member(missingFrom: configuration).map({ "\($0.name) has joined" })
             ?? (view.isRemoved(node.id) ? "\(node.name) was removed" : nil)
         {
-            throw Self.refusal(
+            throw .refused(
                 "the invitation is outdated: \(change). Make a new one, on the node that joined "
                     + "last"
             )
@@ -126,7 +124,7 @@ package struct NodeInvitation {
             access(data + "/identity", F_OK) == 0
                 || view.leaderless.count == configuration.groupCount
         else {
-            throw Self.refusal(
+            throw .refused(
                 "\(node.name) has run before, but \(data) is empty. Mount its disk; if that is "
                     + "lost, use 'holdfast invite node --replace \(name)'"
             )
@@ -134,7 +132,6 @@ package struct NodeInvitation {
         return nil
     }
 
-    private static func refusal(_ text: String) -> SetupError { SetupError(.refused(text)) }
 }
 
 extension ClusterConfiguration {

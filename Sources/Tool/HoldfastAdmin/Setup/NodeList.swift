@@ -3,7 +3,7 @@
 
 import Bytes
 package import ClusterConfig
-import NodeBasics
+package import NodeBasics
 import RaftCore
 import TextFiles
 
@@ -20,16 +20,14 @@ package struct NodeList {
 
     /// Adds a node with the ports of the last one, unless an earlier run has. Returns its name.
     package mutating func add(host: String, name: String?, zone: String?, data: String?)
-        throws(SetupError) -> String
+        throws(FatalReason) -> String
     {
         let host = try NewCluster.parseHost(host)
         if let known = configuration.nodes.last(where: { $0.host == host }) {
             guard known.number > highestID else {
-                throw SetupError(
-                    .usage(
-                        "\(host) has the node \(known.name): pass --replace \(known.name) for a "
-                            + "new disk there"
-                    )
+                throw .usage(
+                    "\(host) has the node \(known.name): pass --replace \(known.name) for a "
+                        + "new disk there"
                 )
             }
             return known.name
@@ -37,7 +35,7 @@ package struct NodeList {
         // The parser accepts no empty list.
         var node = configuration.nodes[configuration.nodes.count - 1]
         guard zone != nil || node.zone == nil else {
-            throw SetupError(.usage("the nodes have zones: name that of \(host) with --zone"))
+            throw .usage("the nodes have zones: name that of \(host) with --zone")
         }
         (node.name, node.id) = (name ?? "n\(nextID.rawValue)", nextID)
         (node.zone, node.leadsLast, node.joins) = (zone, false, true)
@@ -48,10 +46,10 @@ package struct NodeList {
 
     /// Gives a node a new id, unless an earlier run has.
     package mutating func replace(_ name: String, host: String?, zone: String?, data: String?)
-        throws(SetupError)
+        throws(FatalReason)
     {
         guard let index = configuration.nodes.firstIndex(where: { $0.name == name }) else {
-            throw SetupError(.usage("the configuration has no node '\(name)'"))
+            throw .usage("the configuration has no node '\(name)'")
         }
         var node = configuration.nodes[index]
         if node.number <= highestID { node.id = nextID }
@@ -62,11 +60,9 @@ package struct NodeList {
     }
 
     /// Gives the nodes these hosts, in the order of their ids.
-    mutating func move(to hosts: [String]) throws(SetupError) {
+    mutating func move(to hosts: [String]) throws(FatalReason) {
         guard hosts.count == configuration.nodes.count else {
-            throw SetupError(
-                .usage("--hosts needs one host for each of \(configuration.nodes.names)")
-            )
+            throw .usage("--hosts needs one host for each of \(configuration.nodes.names)")
         }
         for (index, host) in hosts.enumerated() {
             configuration.nodes[index].move(to: try NewCluster.parseHost(host), data: nil)
@@ -74,7 +70,7 @@ package struct NodeList {
     }
 
     /// Returns the text of the file at `path` with these nodes.
-    package func written(into text: String, path: String) throws(SetupError) -> String {
+    package func written(into text: String, path: String) throws(FatalReason) -> String {
         var lines = text.trimmedLines
         if let start = lines.firstIndex(where: { $0.utf8.starts(with: "nodes:".utf8) }) {
             let rest = lines[(start + 1)...].prefix { " -#]".utf8.contains($0.utf8.first ?? 0x20) }
@@ -89,11 +85,9 @@ package struct NodeList {
         do {
             if try ClusterConfiguration(yaml: new, file: path) == configuration { return new }
         } catch {
-            throw SetupError(.usage("the configuration would be invalid: \(error.problem)"))
+            throw .usage("the configuration would be invalid: \(error.problem)")
         }
-        throw SetupError(
-            .configuration("'nodes' does not begin a line of \(path): edit that list by hand")
-        )
+        throw .configuration("'nodes' does not begin a line of \(path): edit that list by hand")
     }
 }
 

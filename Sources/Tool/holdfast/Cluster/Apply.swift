@@ -2,10 +2,8 @@
 
 import ArgumentParser
 import Bytes
-import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
-import NodeBasics
 
 struct Apply: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -39,7 +37,7 @@ struct Apply: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let file = try file.map(SettingsFile.load)
+        let file = try file.map(SettingsFile.init)
         let cluster = await options.cluster.connect()
         guard let file else {
             return printOutput(try await StoredSettings(of: cluster).settings.yaml)
@@ -70,11 +68,6 @@ struct Apply: AsyncParsableCommand {
 }
 
 extension SettingsFile {
-    static func load(_ path: String) throws(CommandFailure) -> SettingsFile {
-        do { return try SettingsFile(path) } catch {
-            throw CommandFailure(.configuration("\(error)"))
-        }
-    }
 
     /// Calls `show` after each step.
     func apply(
@@ -82,17 +75,15 @@ extension SettingsFile {
         as caller: String? = nil,
         isDry: Bool = false,
         show: (SettingsPlan.Step) -> Void
-    ) async throws(CommandFailure) -> SettingsPlan {
+    ) async throws -> SettingsPlan {
         let run = await SettingsRun(self, on: cluster)
-        var bar = ProgressBar()
         var sending: (title: String, notice: Task<Void, any Error>)?
         let plan: SettingsPlan
         do {
             plan = try await run.run(as: caller, isDry: isDry) { event in
-                if case .comparing = event {} else { bar.clear() }
                 switch event {
                 case .comparing(let user, let count):
-                    bar.show("comparing passwords", user, of: count)
+                    showProgress("comparing passwords", user, count)
                 case .warning(let text): reportWarnings([text])
                 case .sending(let step): sending = (step.title, startWaitingNotice())
                 case .done(let step):
@@ -100,14 +91,11 @@ extension SettingsFile {
                     show(step)
                 }
             }
-            bar.clear()
         } catch {
-            bar.clear()
             if let sending {
                 reportError("stopped at \(sending.title); the next run continues there")
             }
-            throw (error as? AdminFailure).map(CommandFailure.init(from:))
-                ?? CommandFailure(.configuration("\(error)"))
+            throw error
         }
         if !isDry, !plan.steps.isEmpty {
             await UserChangeWatch(before: run.before).finish(cluster, changing: "settings")

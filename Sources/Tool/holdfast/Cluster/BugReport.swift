@@ -7,7 +7,6 @@ import Bytes
 import ClusterConfig
 import ClusterStatus
 import Glibc
-import HoldfastAdmin
 import HoldfastWire
 import LogStore
 import NodeBasics
@@ -38,7 +37,7 @@ struct ReportCommand: AsyncParsableCommand {
         let now = CreationTime.now
         let path = file ?? "holdfast-report-\(now.unixSeconds).json"
         guard path == "-" || access(path, F_OK) != 0 else {
-            throw CommandFailure(.disk("\(path) exists; name a new file"))
+            throw FatalReason.disk("\(path) exists; name a new file")
         }
         let known = await cluster.connect().withAllMembers()
         let status = await ClusterStatus.fetch(known)
@@ -54,7 +53,7 @@ struct ReportCommand: AsyncParsableCommand {
         do {
             try DurableFile.replace(path, with: Array((text + "\n").utf8))
         } catch {
-            throw CommandFailure(.disk("\(error)"))
+            throw FatalReason.disk("\(error)")
         }
         let answered = nodes.count { _, part in
             guard case .object(let members) = part else { return false }
@@ -67,12 +66,9 @@ struct ReportCommand: AsyncParsableCommand {
         let reply: RESPValue
         do {
             try await cluster.identify(node)
-            reply = try await NodeProbe.send(
-                node,
-                ["HOLDFAST", "REPORT"],
-                using: cluster.encryption,
-                timeout: .seconds(5)
-            ).unlessError()
+            let connection = cluster.connect(to: node)
+            defer { connection.close() }
+            reply = try await connection.ask("HOLDFAST", "REPORT")
         } catch {
             return ["problem": .text("\(error)")]
         }

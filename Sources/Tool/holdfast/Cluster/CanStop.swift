@@ -19,10 +19,7 @@ struct CanStop: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var cluster: ClusterOptions
-
-    @Flag(help: "Print one JSON object instead of text.")
-    var json = false
+    @OptionGroup var options: ClusterWideOptions
 
     @Argument(help: "The node's name or id; also name:NAME or id:ID.")
     var node: String?
@@ -47,13 +44,13 @@ struct CanStop: AsyncParsableCommand {
         guard (node == nil) != zones.isEmpty else {
             throw ValidationError("name a node, or pass --zone")
         }
-        guard zones.isEmpty || cluster.nodes.isEmpty else {
+        guard zones.isEmpty || options.cluster.nodes.isEmpty else {
             throw ValidationError("--zone needs --config and cannot be combined with --node")
         }
     }
 
     func run() async throws {
-        let (known, started) = (await cluster.discover(), ContinuousClock.now)
+        let (known, started) = (await options.cluster.discover(), ContinuousClock.now)
         var finding = wait > 0 ? await claim(known) : await check(known)
         var (outage, reported) = (StopWait(), [String]())
         var isWaiting = wait > 0 && !finding.obstacles.isEmpty
@@ -71,12 +68,11 @@ struct CanStop: AsyncParsableCommand {
         }
         let (name, obstacles) = (finding.name, finding.obstacles)
         reportWarnings(finding.warnings)
-        if json {
-            let verdict: JSON = ["canStop": .flag(obstacles.isEmpty), "reasons": .texts(obstacles)]
-            printOutput(json: [zones.isEmpty ? "node" : "zone": .text(name)] + verdict)
-        } else if obstacles.isEmpty {
-            printOutput("\(name) can be stopped")
-        }
+        let verdict: JSON = [
+            zones.isEmpty ? "node" : "zone": .text(name), "canStop": .flag(obstacles.isEmpty),
+            "reasons": .texts(obstacles),
+        ]
+        options.show(verdict, or: obstacles.isEmpty ? ["\(name) can be stopped"] : [])
         guard obstacles.isEmpty else {
             reportError("do not stop \(name): \(obstacles.joined(separator: "; "))")
             if let silence = finding.silence { reportError(silence) }

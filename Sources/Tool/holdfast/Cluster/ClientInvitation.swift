@@ -2,7 +2,6 @@
 // variable CLUSTER has the tool's options. OTHERS has a proxy's for an old Redis.
 
 import ArgumentParser
-import ClusterConfig
 import ClusterStatus
 import FoundationEssentials
 import Glibc
@@ -23,7 +22,7 @@ struct ClientInvitation {
     private let authorities: (old: Set<[UInt8]>, new: Set<[UInt8]>)
 
     /// Throws if the directory has the files of another cluster.
-    init(_ invitation: Invitation, in directory: String) throws(SetupError) {
+    init(_ invitation: Invitation, in directory: String) throws(FatalReason) {
         (self.invitation, self.directory) = (invitation, directory)
         previous = try Installation.text(at: directory + "/cluster.env")?.trimmedLines
         let authority = try Installation.text(at: directory + "/ca.pem")
@@ -33,11 +32,9 @@ struct ClientInvitation {
         // A restored cluster has another id, and the same authority.
         let isRelated = !authorities.old.isDisjoint(with: authorities.new)
         guard isUpdate || isRelated || authority == nil && previous == nil else {
-            throw SetupError(
-                .refused(
-                    "\(directory) has the files of another cluster. If nothing needs them, move "
-                        + "them away"
-                )
+            throw .refused(
+                "\(directory) has the files of another cluster. If nothing needs them, move "
+                    + "them away"
             )
         }
     }
@@ -81,7 +78,7 @@ struct ClientInvitation {
         do {
             _ = try invitation.others.flatMap { try OthersOptions.parse($0).read() }
         } catch {
-            throw SetupError(.configuration("\(error)"))
+            throw FatalReason.configuration("\(error)")
         }
         try await checkWithCluster()
         let variables = """
@@ -131,28 +128,24 @@ struct ClientInvitation {
         } catch {
             switch error.cause {
             case .login, .role:
-                throw SetupError(
-                    .refused(
-                        "the invitation is outdated: its user or password has changed since. Make "
-                            + "a new one"
-                    )
+                throw FatalReason.refused(
+                    "the invitation is outdated: its user or password has changed since. Make "
+                        + "a new one"
                 )
             case .distrust:
-                throw SetupError(
-                    .refused(
-                        "the invitation is outdated, because the keys have changed, or another "
-                            + "cluster has its addresses (\(error)). Make a new one"
-                    )
+                throw FatalReason.refused(
+                    "the invitation is outdated, because the keys have changed, or another "
+                        + "cluster has its addresses (\(error)). Make a new one"
                 )
             case .otherCluster: break
             case nil:
-                throw SetupError(
-                    .unavailable("no node answers (\(error)). Start the nodes, or open their ports")
+                throw FatalReason.unavailable(
+                    "no node answers (\(error)). Start the nodes, or open their ports"
                 )
             }
         }
-        throw SetupError(
-            .refused("another cluster has the addresses of the invitation. Make a new one there")
+        throw FatalReason.refused(
+            "another cluster has the addresses of the invitation. Make a new one there"
         )
     }
 }

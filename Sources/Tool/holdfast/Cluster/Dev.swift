@@ -21,22 +21,17 @@ struct Dev: AsyncParsableCommand {
             Prints how to connect when the cluster is ready. A node that is killed is started \
             again after five seconds, so you can watch a failover.
 
-            In CI, put your tests after '--':
-
-              holdfast dev --port 0 -- make test
-
-            The command gets HOLDFAST_REDIS_URL, HOLDFAST_HTTP_URL, HOLDFAST_NODES, \
-            HOLDFAST_SENTINELS and HOLDFAST_CONFIG in its environment, and its exit code becomes \
-            that of 'dev'.
+            A command after '--', such as your tests, gets HOLDFAST_REDIS_URL, HOLDFAST_HTTP_URL, \
+            HOLDFAST_NODES, HOLDFAST_SENTINELS and HOLDFAST_CONFIG. Its exit code becomes that of \
+            'dev'.
 
             Exit codes: 0 stopped as requested, 64 wrong arguments, 69 a port is in use or the \
-            cluster did not become ready, 73 the directory is in use, 74 it cannot be written, \
-            127 the command cannot be started; or the exit code of a node that failed.
+            cluster did not become ready, 73 the directory is in use, 74 it cannot be written, 127 \
+            the command cannot be started; or the exit code of a node that failed.
             """
     )
 
-    @Option(help: "The number of nodes: 1, 3 or 5 (default: 3).")
-    var nodes: Int?
+    @OptionGroup var cluster: DevDirectory.Options
 
     @Option(
         help: "A directory that keeps the data for the next run. Without it, the data is deleted.",
@@ -45,35 +40,10 @@ struct Dev: AsyncParsableCommand {
     var data: String?
 
     @Option(
-        help: """
-            The first node's cluster port; 0 for any free ports (default: \
-            \(NewCluster.defaultPort)). Its standalone, peer, HTTP and Sentinel ports are 100, \
-            200, 300 and 400 higher, and each further node's ports one higher.
-            """
-    )
-    var port: Int?
-
-    @Option(
-        help: """
-            The address to listen on (default: 127.0.0.1). Beyond loopback, it needs --insecure.
-            """
-    )
-    var host: String?
-
-    @Flag(help: "Serve everyone who reaches the ports, without TLS, as in a container.")
-    var insecure = false
-
-    @Option(
         help: "A file for 'holdfast apply', applied when the cluster is ready.",
         completion: .file()
     )
     var apply: String?
-
-    @Option(
-        name: .customLong("set"),
-        help: "A line of the configuration, such as 'groups: 2'. Can be repeated."
-    )
-    var settings: [String] = []
 
     @Flag(
         help: """
@@ -92,7 +62,7 @@ struct Dev: AsyncParsableCommand {
 
     var proxyAddress: ListenAddress? {
         guard proxy || others.url != nil || listen != nil else { return nil }
-        return .loopback(host: "127.0.0.1", port: Int(listen ?? (port == 0 ? 0 : 6379)))
+        return .loopback(host: "127.0.0.1", port: Int(listen ?? (cluster.port == 0 ? 0 : 6379)))
     }
 
     @Flag(help: "Print one JSON object instead of text, when the cluster is ready.")
@@ -102,12 +72,6 @@ struct Dev: AsyncParsableCommand {
     var command: [String] = []
 
     func validate() throws {
-        guard [1, 3, 5].contains(nodes ?? 3) else {
-            throw ValidationError("--nodes must be 1, 3 or 5")
-        }
-        guard (0...65_000).contains(port ?? 0) else {
-            throw ValidationError("--port must be from 0 to 65000")
-        }
         if let proxyAddress { try others.check(against: proxyAddress) }
         guard others.server.passwordFile == nil else {
             throw ValidationError(
@@ -123,24 +87,17 @@ struct Dev: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let file = try apply.map(SettingsFile.load)
+        let file = try apply.map(SettingsFile.init)
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm, .sighup)
         let received = ReceivedSignals()
         let handler = Task {
             for await signal in signals { received.all.withLock { $0.append(signal.rawValue) } }
         }
         defer { handler.cancel() }
-        let code: CInt
-        do {
-            var options = DevDirectory.Options(nodeCount: nodes, host: host, port: port)
-            (options.settings, options.isInsecure) = (settings, insecure)
-            let directory = try DevDirectory(data.map(absolutePath), options)
-            var run = DevRun(self, directory, received)
-            run.file = file
-            code = try await run.untilStopped()
-        } catch {
-            fail(error.reason)
-        }
+        let directory = try DevDirectory(data.map(absolutePath), cluster)
+        var run = DevRun(self, directory, received)
+        run.file = file
+        let code = try await run.untilStopped()
         if code != 0 { throw ExitCode(code) }
     }
 }
@@ -170,12 +127,12 @@ private struct DevRun {
         self.options = options
         self.directory = directory
         self.signals = signals
-        nodes = DevNodes(directory, isInsecure: options.insecure)
+        nodes = DevNodes(directory, isInsecure: options.cluster.insecure)
     }
 
     /// Returns the exit code, after the nodes have ended and temporary files are gone.
-    mutating func untilStopped() async throws(SetupError) -> CInt {
-        let outcome: Result<CInt, SetupError>
+    mutating func untilStopped() async throws -> CInt {
+        let outcome: Result<CInt, any Error>
         do {
             outcome = .success(try await run())
         } catch {
@@ -187,26 +144,17 @@ private struct DevRun {
         return try outcome.get()
     }
 
-    private mutating func run() async throws(SetupError) -> CInt {
+    private mutating func run() async throws -> CInt {
         for node in directory.configuration.nodes { try nodes.start(node) }
         if let code = await waitUntilReady() { return code }
-        do {
-            _ = try await file?.apply(to: KnownCluster(directory.configuration)) {
-                reportError($0.text)
-            }
-        } catch {
-            return error.report()
+        _ = try await file?.apply(to: KnownCluster(directory.configuration)) {
+            reportError($0.text)
         }
         var addresses = DevAddresses(directory, pids: nodes.pids)
-        do {
-            if let address = options.proxyAddress {
-                addresses.proxy = try await startProxy(at: address).description
-            }
-        } catch {
-            reportError("\(error)")
-            return 69
+        if let address = options.proxyAddress {
+            addresses.proxy = try await startProxy(at: address).description
         }
-        if options.insecure {
+        if options.cluster.insecure {
             reportError("warning: everyone who reaches the ports can read and end all sessions")
         }
         guard options.command.isEmpty else { return try await runCommand(addresses) }
@@ -253,7 +201,7 @@ private struct DevRun {
         }
     }
 
-    private mutating func runCommand(_ addresses: DevAddresses) async throws(SetupError) -> CInt {
+    private mutating func runCommand(_ addresses: DevAddresses) async throws(FatalReason) -> CInt {
         if options.json { printOutput(addresses.json.encoded) }
         let pid: CInt
         do {
@@ -285,7 +233,7 @@ private struct DevRun {
     }
 
     /// Returns an exit code if a node has failed by itself: a restart would not help.
-    private mutating func restartKilledNodes() throws(SetupError) -> CInt? {
+    private mutating func restartKilledNodes() throws(FatalReason) -> CInt? {
         for (node, status) in nodes.reap() {
             guard [.exitCode(0), .signal(SIGKILL), .signal(SIGTERM)].contains(status) else {
                 return reportFailure(of: node, status)

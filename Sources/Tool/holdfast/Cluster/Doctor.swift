@@ -3,7 +3,6 @@
 import ArgumentParser
 import Bytes
 import HoldfastAdmin
-import HoldfastClient
 import NodeBasics
 import Sealing
 

@@ -80,26 +80,21 @@ struct Init: ParsableCommand {
         guard !zones.map(Self.items).contains([]) else { throw ValidationError("--zones is empty") }
     }
 
-    func run() {
+    func run() throws {
         let packageDirectory = ClusterConfiguration.packageDirectory
         let isWritable = access(packageDirectory, W_OK) == 0
         let directory = absolutePath(directory ?? (isWritable ? packageDirectory : "."))
-        let cluster: ClusterConfiguration
-        do {
-            cluster = try NewCluster(
-                hosts: hosts.flatMap(Self.items),
-                names: names.flatMap(Self.items),
-                listen: listen,
-                data: absolutePath(data),
-                replicas: replicas,
-                zones: zones.flatMap(Self.items),
-                groups: groups,
-                memory: maxMemory,
-                hasSentinel: sentinel
-            ).write(to: directory)
-        } catch {
-            fail(error.reason)
-        }
+        let cluster = try NewCluster(
+            hosts: hosts.flatMap(Self.items),
+            names: names.flatMap(Self.items),
+            listen: listen,
+            data: absolutePath(data),
+            replicas: replicas,
+            zones: zones.flatMap(Self.items),
+            groups: groups,
+            memory: maxMemory,
+            hasSentinel: sentinel
+        ).write(to: directory)
         if let replicas, cluster.nodes.count > replicas {
             reportError(
                 "note: every node holds all of Redis database 0. Give applications other "

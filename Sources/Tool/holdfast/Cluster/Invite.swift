@@ -1,14 +1,12 @@
 // Implements `holdfast invite`: prints what another machine needs for its part, and no more.
 
 import ArgumentParser
-import Bytes
 import ClusterConfig
 import ClusterStatus
 import Glibc
 import HoldfastAdmin
 import HoldfastClient
 import HoldfastProxy
-import LogStore
 import NodeBasics
 import Sealing
 import Secrets
@@ -81,15 +79,10 @@ struct InviteNode: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = file.load()
-        var keys: [String] = []
-        do {
-            keys = try cluster.keysFiles.map {
-                String(decoding: try KeyFile.read($0).encoded, as: UTF8.self)
-            }
-        } catch {
-            fail(.configuration("\(error)"))
+        let keys = try cluster.keysFiles.map {
+            String(decoding: try KeyFile.read($0).encoded, as: UTF8.self)
         }
-        var text = file.selfContainedText()
+        var text = try file.selfContainedText()
         if (add ?? replace) != nil { text = try await changeNodes(of: cluster, in: text) }
         var invitation = Invitation(.node, cluster: cluster.cluster.text)
         (invitation.configuration, invitation.keys) = (text, keys)
@@ -103,14 +96,12 @@ struct InviteNode: AsyncParsableCommand {
         await known.requireAccess()
         let view = await MembershipView.fetch(known)
         guard !view.members.isEmpty else {
-            fail(.unavailable("nothing was done: no member answers\(view.causes)"))
+            throw FatalReason.unavailable("nothing was done: no member answers\(view.causes)")
         }
         if let other = view.member(missingFrom: cluster) {
-            fail(
-                .configuration(
-                    "this machine's configuration lacks the member \(other.name): run this on that "
-                        + "node"
-                )
+            throw FatalReason.configuration(
+                "this machine's configuration lacks the member \(other.name): run this on that "
+                    + "node"
             )
         }
         if let old = view.members.first(where: { $0.node?.name == replace }), replace != nil,
@@ -148,13 +139,16 @@ struct ClientInvitationOptions: ParsableArguments {
     @Option(help: "With 'transport.certificate': a PEM file of its authority.", completion: .file())
     var ca: String?
 
-    func invitation(_ kind: Invitation.Kind, to cluster: ClusterConfiguration) -> Invitation {
+    func invitation(_ kind: Invitation.Kind, to cluster: ClusterConfiguration) throws -> Invitation
+    {
         var invitation = Invitation(kind, cluster: cluster.cluster.text)
         invitation.seeds = cluster.nodes.map {
             "\(NodeAddress(host: $0.host, port: $0.clusterPort))"
         }
         guard ca != nil || cluster.transport?.files == nil else {
-            fail(.usage("the nodes present your own certificate: name its authority with --ca"))
+            throw FatalReason.usage(
+                "the nodes present your own certificate: name its authority with --ca"
+            )
         }
         do {
             if let ca {
@@ -163,11 +157,9 @@ struct ClientInvitationOptions: ParsableArguments {
                 invitation.authority = try Encryption.authorityPEM(of: cluster)
             }
         } catch {
-            fail(
-                .configuration(
-                    "the certificate authority cannot be read: "
-                        + ((error as? FileText.ReadError)?.reason ?? "\(error)")
-                )
+            throw FatalReason.configuration(
+                "the certificate authority cannot be read: "
+                    + ((error as? FileText.ReadError)?.reason ?? "\(error)")
             )
         }
         return invitation
@@ -205,8 +197,8 @@ struct InviteProxy: ParsableCommand {
         )
     }
 
-    func run() {
-        var invitation = options.invitation(.proxy, to: options.file.load())
+    func run() throws {
+        var invitation = try options.invitation(.proxy, to: options.file.load())
         if others.url != nil { invitation.others = others.words }
         invitation.listen = listen?.description
         invitation.show()
@@ -224,7 +216,7 @@ struct InviteBackups: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = options.file.load()
-        var invitation = options.invitation(.backups, to: cluster)
+        var invitation = try options.invitation(.backups, to: cluster)
         let known = KnownCluster(cluster)
         let status = await poll(for: .seconds(10), every: .milliseconds(250)) {
             await known.requireAccess()
@@ -253,8 +245,8 @@ struct InviteBackups: AsyncParsableCommand {
 }
 
 extension ConfigurationOptions {
-    /// Returns the file's text. Ends the process if another machine could not read it alone.
-    fileprivate func selfContainedText() -> String {
+    /// Returns the file's text. Throws if another machine could not read it alone.
+    fileprivate func selfContainedText() throws -> String {
         do {
             let text = try ClusterConfiguration.read(path ?? "")
             _ = try ClusterConfiguration(
@@ -263,11 +255,9 @@ extension ConfigurationOptions {
             )
             return text
         } catch {
-            fail(
-                .configuration(
-                    "an invitation needs the cluster's ids in the configuration itself: "
-                        + "\(error.problem)"
-                )
+            throw FatalReason.configuration(
+                "an invitation needs the cluster's ids in the configuration itself: "
+                    + "\(error.problem)"
             )
         }
     }

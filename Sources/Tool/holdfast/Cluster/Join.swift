@@ -9,6 +9,7 @@ import HoldfastAdmin
 import NodeBasics
 import Sealing
 import TextFiles
+import Transport
 
 struct Join: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -69,7 +70,7 @@ struct Join: AsyncParsableCommand {
                 }
         } catch {
             files.undo()
-            guard let reason = (error as? SetupError)?.reason else { throw error }
+            guard let reason = error as? FatalReason else { throw error }
             throw CommandFailure(reason, after: "nothing was changed: ")
         }
         try files.finish(keeping: "\(directory)/\(ClusterConfiguration.fileName)")
@@ -88,7 +89,7 @@ struct Join: AsyncParsableCommand {
         if !steps.isEmpty { printOutput(["Next, run:"] + steps.map { "  " + $0 }) }
     }
 
-    private func read() -> String {
+    private func read() throws -> String {
         do {
             guard file == "-" else { return try FileText.read(file, bytesMax: Invitation.bytesMax) }
             // Under ssh the input may be a socket, which has no path.
@@ -97,7 +98,7 @@ struct Join: AsyncParsableCommand {
                 as: UTF8.self
             )
         } catch {
-            fail(.usage("the invitation cannot be read: \(error.reason)"))
+            throw FatalReason.usage("the invitation cannot be read: \(error.reason)")
         }
     }
 
@@ -113,8 +114,8 @@ struct Join: AsyncParsableCommand {
         let arguments = ["--config", part.path, "--node", part.node.name]
         guard try await Systemd.execute([DevNodes.program, "--check"] + arguments) else {
             let advice = next == nil ? "" : ". A new node needs an empty \(part.data)"
-            throw SetupError(
-                .configuration("the node would not start, for the reason above\(advice)")
+            throw FatalReason.configuration(
+                "the node would not start, for the reason above\(advice)"
             )
         }
         let option = self.directory == nil ? "" : " --config \(part.path.shellWord)"
@@ -132,14 +133,12 @@ struct Join: AsyncParsableCommand {
         let hasOptions = access(ClusterConfiguration.packageDirectory + "/proxy.env", F_OK) == 0
         let port = usesSystemd && !hasOptions ? part.port : nil
         // Another server there would get the application's sessions, and the unit would only retry.
-        if let port, DevDirectory.isInUse(port),
+        if let port, Ports.isInUse(port),
             try await !Systemd.execute(["systemctl", "--quiet", "is-active", "holdfast-proxy"])
         {
-            throw SetupError(
-                .unavailable(
-                    "port \(port) is in use. Stop the Redis there, or write "
-                        + "'OPTIONS=--listen 6380' to /etc/holdfast/proxy.env"
-                )
+            throw FatalReason.unavailable(
+                "port \(port) is in use. Stop the Redis there, or write "
+                    + "'OPTIONS=--listen 6380' to /etc/holdfast/proxy.env"
             )
         }
         try await part.install(with: &files)
@@ -157,7 +156,7 @@ struct Join: AsyncParsableCommand {
         ) {
             guard let port else { return }
             let listens = await poll(for: .seconds(15), every: .milliseconds(50)) {
-                DevDirectory.isInUse(port)
+                Ports.isInUse(port)
             } until: {
                 $0
             }

@@ -36,7 +36,7 @@ struct MembersAdd: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var change: ChangeOptions
+    @OptionGroup var options: ChangeOptions
 
     @Option(help: "The node's name in the configuration.")
     var node: String
@@ -45,13 +45,10 @@ struct MembersAdd: AsyncParsableCommand {
     var learner = false
 
     func run() async throws {
-        let configuration = change.cluster.load()
-        let added = find(node, in: configuration)
-        try await change.applyChange(
-            configuration,
-            to: learner ? .learner(added) : .voter(added),
-            "\(node) \(learner ? "is a learner" : "is a voter")"
-        )
+        let change = MemberChange(options)
+        let added = try change.find(node)
+        let result = "\(node) is a \(learner ? "learner" : "voter")"
+        try await change.apply(learner ? .learner(added) : .voter(added), result)
     }
 }
 
@@ -68,20 +65,15 @@ struct MembersRemove: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var change: ChangeOptions
+    @OptionGroup var options: ChangeOptions
 
     @Option(help: "The node's name in the configuration, or its id; also name:NAME or id:ID.")
     var node: String
 
     func run() async throws {
-        let configuration = change.cluster.load()
-        let id = await change.findID(node, in: configuration)
-        try await change.applyChange(
-            configuration,
-            to: .absent(id),
-            oldName: node,
-            "\(node) is not a member"
-        )
+        let change = MemberChange(options)
+        let id = try await change.findID(node)
+        try await change.apply(.absent(id), oldName: node, "\(node) is not a member")
     }
 }
 
@@ -95,7 +87,7 @@ struct MembersReplace: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var change: ChangeOptions
+    @OptionGroup var options: ChangeOptions
 
     @Option(help: "The old node's name in the configuration, or its id; also name:NAME or id:ID.")
     var node: String
@@ -104,29 +96,13 @@ struct MembersReplace: AsyncParsableCommand {
     var by: String
 
     func run() async throws {
-        let configuration = change.cluster.load()
-        var old = await change.findID(node, in: configuration)
-        let new = find(by, in: configuration)
-        if old == new.id {
-            old = try await change.findPredecessor(of: new, in: configuration)
-        }
-        try await change.applyChange(
-            configuration,
-            to: .replaced(old, by: new),
-            oldName: node,
-            "\(by) is a voter instead of \(node == by ? "node \(old.rawValue)" : node)"
-        )
+        let change = MemberChange(options)
+        var old = try await change.findID(node)
+        let new = try change.find(by)
+        if old == new.id { old = try await change.findPredecessor(of: new) }
+        let result = "\(by) is a voter instead of \(node == by ? "node \(old.rawValue)" : node)"
+        try await change.apply(.replaced(old, by: new), oldName: node, result)
     }
-}
-
-private func find(_ name: String, in configuration: ClusterConfiguration) -> NodeConfiguration {
-    guard let node = configuration.node(named: name) else {
-        let names = configuration.nodes.map(\.name).joined(separator: ", ")
-        fail(
-            .usage("the configuration has no node '\(name)'; its nodes are \(names)")
-        )
-    }
-    return node
 }
 
 /// The options shared by all membership changes.
@@ -144,37 +120,48 @@ struct ChangeOptions: ParsableArguments {
             """
     )
     var force = false
+}
 
-    /// Returns the id of the node that `text` means. Ends the process if it means none, or two.
-    fileprivate func findID(
-        _ text: String,
-        in configuration: ClusterConfiguration
-    ) async -> NodeID {
+/// Finds the nodes of a membership change, and runs it.
+private struct MemberChange {
+    let options: ChangeOptions
+    let configuration: ClusterConfiguration
+    let known: KnownCluster
+
+    init(_ options: ChangeOptions) {
+        (self.options, configuration) = (options, options.cluster.load())
+        known = options.connection.cluster(of: configuration)
+    }
+
+    func find(_ name: String) throws -> NodeConfiguration {
+        if let node = configuration.node(named: name) { return node }
+        throw FatalReason.usage(
+            "the configuration has no node '\(name)'; its nodes are \(configuration.nodes.names)"
+        )
+    }
+
+    /// Returns the id of the node that `text` means. Throws if it means none, or two.
+    func findID(_ text: String) async throws -> NodeID {
         // The configuration may lack members, so any id may be in use until all leaders answer.
         var argument = NodeArgument(text, among: configuration.nodes, highestID: .max)
         if case .ambiguous = argument {
-            let known = connection.cluster(of: configuration)
             await known.requireAccess()
             let view = await MembershipView.fetch(known)
-            if view.groups.allSatisfy({ $0 != nil }) {
+            if view.leaderless.isEmpty {
                 argument = NodeArgument(text, among: configuration.nodes, highestID: view.highestID)
             }
         }
         switch argument {
         case .node(let id): return id
         // `find` reports the unknown name.
-        case .unknown: return find(text, in: configuration).id
-        case .ambiguous(let message): fail(.usage(message))
+        case .unknown: return try find(text).id
+        case .ambiguous(let message): throw FatalReason.usage(message)
         }
     }
 
-    /// Returns the id of the member that has the node's name and another id. Ends the process
-    /// unless there is exactly one.
-    fileprivate func findPredecessor(
-        of node: NodeConfiguration,
-        in configuration: ClusterConfiguration
-    ) async throws -> NodeID {
-        let known = connection.cluster(of: configuration)
+    /// Returns the id of the member that has the node's name and another id. Throws unless there is
+    /// exactly one.
+    func findPredecessor(of node: NodeConfiguration) async throws -> NodeID {
         await known.requireAccess()
         let view = await MembershipView.fetch(known)
         let members = view.members
@@ -183,22 +170,14 @@ struct ChangeOptions: ParsableArguments {
         }
         let ids = Set(members.filter { $0.node?.name == node.name && $0.id != node.id }.map(\.id))
         if ids.count == 1, let id = ids.first { return id }
-        fail(
-            .usage(
-                "a node cannot replace itself; the new node needs a new id. If it has one, see "
-                    + "'holdfast members list': the replacement is done, or needs --node id:OLD-ID"
-            )
+        throw FatalReason.usage(
+            "a node cannot replace itself; the new node needs a new id. If it has one, see "
+                + "'holdfast members list': the replacement is done, or needs --node id:OLD-ID"
         )
     }
 
     /// `result` is the message for success, if every node holds every group.
-    fileprivate func applyChange(
-        _ configuration: ClusterConfiguration,
-        to goal: MembershipGoal,
-        oldName: String? = nil,
-        _ result: String
-    ) async throws {
-        let known = connection.cluster(of: configuration)
+    func apply(_ goal: MembershipGoal, oldName: String? = nil, _ result: String) async throws {
         let problems = await known.requireAccess().nodes.map(\.problem)
         if let first = problems.first ?? nil, problems.allSatisfy({ $0?.cause == .distrust }) {
             throw CommandFailure(
@@ -206,25 +185,25 @@ struct ChangeOptions: ParsableArguments {
             )
         }
         var run = ProcedureRun(
-            .members(goal, isForced: force),
+            .members(goal, isForced: options.force),
             configuration,
             known,
-            waits: wait,
+            waits: options.wait,
             oldName: oldName,
-            options: connection.words(with: cluster)
+            options: options.connection.words(with: options.cluster)
         )
         let nodes =
             known.nodes.contains { $0.id == goal.old } || goal.old == nil
             ? known.nodes : await known.withAllMembers().nodes
         let view = try await run.untilDone { printOutput($0.lines) }
         // If another node answers at the old one's address, that has stopped.
-        if wait, let old = nodes.first(where: { $0.id == goal.old }),
+        if options.wait, let old = nodes.first(where: { $0.id == goal.old }),
             !view.nodes.contains(where: {
                 $0.id != old.id && view.isAnswering($0.id)
                     && ($0.host, $0.clusterPort) == (old.host, old.clusterPort)
             })
         {
-            await known.waitUntilRemovalIsKnown(at: old)
+            await waitUntilRemovalIsKnown(at: old)
         }
         guard view.isPlaced else {
             let scope = goal.new == nil ? "any of the" : "all"
@@ -237,14 +216,12 @@ struct ChangeOptions: ParsableArguments {
         if let new = goal.new { printOutput("done: \(new.name) is a member\(advice)") }
         if let old = goal.old { printOutput("done: node \(old.rawValue) is not a member") }
     }
-}
 
-extension KnownCluster {
     /// Until a node notices its removal, it accepts clients whose requests stall or fail.
-    fileprivate func waitUntilRemovalIsKnown(at node: NodeConfiguration) async {
+    private func waitUntilRemovalIsKnown(at node: NodeConfiguration) async {
         var isAnnounced = false
         let report = await poll(for: .seconds(30), every: .milliseconds(250)) {
-            try? await identify(node)
+            try? await known.identify(node)
         } until: { report in
             guard let report, !report.hasLeft else { return true }
             if !isAnnounced { reportError("waiting until \(node.name) stops serving") }

@@ -16,20 +16,13 @@ struct MembersList: AsyncParsableCommand {
         discussion: "Exit code 0 if every group has a leader, else 1."
     )
 
-    @OptionGroup var cluster: ClusterOptions
-
-    @Flag(help: "Print one JSON object instead of text.")
-    var json = false
+    @OptionGroup var options: ClusterWideOptions
 
     func run() async throws {
-        let known = await cluster.connect()
-        let view = await poll {
-            await MembershipView.fetch(known)
-        } until: {
-            $0.groups.allSatisfy { $0 != nil }
-        }
-        printOutput(json ? [view.json.encoded] : view.lines)
-        if view.groups.contains(where: { $0 == nil }) { throw CommandFailure.negative }
+        let known = await options.cluster.connect()
+        let view = await poll({ await MembershipView.fetch(known) }, until: \.leaderless.isEmpty)
+        options.show(view.json, or: view.lines)
+        if !view.leaderless.isEmpty { throw CommandFailure.negative }
     }
 }
 
@@ -89,8 +82,7 @@ extension MembershipView {
         }
         guard roles(of: id).isEmpty else { return reachability }
         // Only a leader knows the current members.
-        let isKnown = !groups.contains { $0 == nil }
-        return isKnown
+        return leaderless.isEmpty
             ? "not added (\(reachability))"
             : "\(reachability); membership unknown: no leader answers"
     }

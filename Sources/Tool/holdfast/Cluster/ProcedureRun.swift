@@ -7,7 +7,6 @@ import Glibc
 import HoldfastAdmin
 import HoldfastWire
 import NodeBasics
-import RaftCore
 import Routing
 import Sealing
 

@@ -9,7 +9,6 @@ import Glibc
 import HoldfastClient
 import HoldfastProxy
 import NodeBasics
-import Sealing
 import TextFiles
 import Transport
 import UnixSignals
@@ -74,7 +73,7 @@ struct ProxyCommand: AsyncParsableCommand {
     func run() async throws {
         signal(SIGPIPE, SIG_IGN)
         signal(SIGHUP, SIG_IGN)
-        let configuration = cluster.nodes.isEmpty ? loadConfiguration() : nil
+        let configuration = cluster.nodes.isEmpty ? try loadConfiguration() : nil
         let files = ProxyFiles(cluster, configuration, others)
         let access: ProxyAccess
         do { access = try files.read() } catch { fail(.configuration(error.description)) }
@@ -85,18 +84,14 @@ struct ProxyCommand: AsyncParsableCommand {
             access,
             log: reportError
         )
-        do {
-            var status: ListenAddress?
-            if let http { status = try await server.serveStatus(at: http) }
-            let address = try await server.serveClients(at: listen)
-            printOutput(
-                ["listen": .text("\(address)"), "http": .text(status?.description)],
-                if: json,
-                else: "The proxy listens on \(address)."
-            )
-        } catch {
-            fail(.unavailable(error.description))
-        }
+        var status: ListenAddress?
+        if let http { status = try await server.serveStatus(at: http) }
+        let address = try await server.serveClients(at: listen)
+        printOutput(
+            ["listen": .text("\(address)"), "http": .text(status?.description)],
+            if: json,
+            else: "The proxy listens on \(address)."
+        )
         notifySystemdOfStart()
         Task { await follow(files, server) }
         for await signal in signals {
@@ -108,16 +103,14 @@ struct ProxyCommand: AsyncParsableCommand {
     }
 
     /// The package's user for the proxy cannot read a node's files.
-    private func loadConfiguration() -> ClusterConfiguration {
+    private func loadConfiguration() throws -> ClusterConfiguration {
         guard
             cluster.file.path.map({ Glibc.access($0, R_OK) == 0 }) == true
                 || cluster.file.config != nil
         else {
-            fail(
-                .usage(
-                    "the proxy can read no configuration: pass --node and --ca, or set this "
-                        + "machine up with 'holdfast invite proxy' and 'holdfast join'"
-                )
+            throw FatalReason.usage(
+                "the proxy can read no configuration: pass --node and --ca, or set this machine "
+                    + "up with 'holdfast invite proxy' and 'holdfast join'"
             )
         }
         return cluster.load()
@@ -177,47 +170,41 @@ struct ProxyCommand: AsyncParsableCommand {
 /// The files from which a proxy gets its `ProxyAccess`. It never logs in with the cluster's keys.
 private struct ProxyFiles: Sendable {
     private let configuration: ClusterConfiguration?
-    private let configurationPath: String?
-    private let authority: String?
-    private let passwordFile: String?
+    private let options: ClusterOptions
     private let login: (name: String, password: String)?
-    /// The passwords of its clients pass through a proxy too.
-    private let guardsPasswords: Bool
     private let others: OthersOptions
 
     private static let bytesMax = 1024 * 1024
 
     init(_ options: ClusterOptions, _ configuration: ClusterConfiguration?, _ others: OthersOptions)
     {
-        (self.configuration, authority, self.others) = (configuration, options.ca, others)
-        configurationPath = configuration == nil ? nil : options.file.path
-        guardsPasswords = !options.connection.insecure
-        (passwordFile, login) = (options.login.passwordFile, options.login.credentials)
+        (self.options, self.configuration, self.others) = (options, configuration, others)
+        login = options.login.credentials
     }
 
     /// That of the start, if the file is invalid now.
     var currentConfiguration: ClusterConfiguration? {
-        configurationPath.flatMap { try? ClusterConfiguration(path: $0) } ?? configuration
+        configuration.map { (try? options.file.path.map(ClusterConfiguration.init)) ?? $0 }
     }
 
     var contents: [[UInt8]?] {
-        ([authority, passwordFile] + others.files).map {
+        ([options.ca, options.login.passwordFile] + others.files).map {
             $0.flatMap { try? FileText.bytes($0, bytesMax: Self.bytesMax) }
         }
     }
 
     func read() throws(ProbeError) -> ProxyAccess {
         var login = login
-        if let passwordFile { login?.password = try OthersOptions.password(in: passwordFile) }
-        var encryption = Encryption(
-            trusting: authority,
-            as: login,
-            guardsPasswords: guardsPasswords
-        )
-        if let configuration = currentConfiguration, authority == nil {
-            encryption = Encryption(configuration, as: login, guardsPasswords: guardsPasswords)
+        if let file = options.login.passwordFile {
+            login?.password = try OthersOptions.password(in: file)
         }
-        if let problem = encryption.problem, authority != nil { throw ProbeError("\(problem)") }
+        // The passwords of its clients pass through a proxy too.
+        let isGuarded = !options.connection.insecure
+        var encryption = Encryption(trusting: options.ca, as: login, guardsPasswords: isGuarded)
+        if let configuration = currentConfiguration, options.ca == nil {
+            encryption = Encryption(configuration, as: login, guardsPasswords: isGuarded)
+        }
+        if let problem = encryption.problem, options.ca != nil { throw ProbeError("\(problem)") }
         return ProxyAccess(encryption, login: login, others: try others.read())
     }
 }

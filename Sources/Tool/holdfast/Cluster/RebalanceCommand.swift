@@ -5,8 +5,6 @@ import Bytes
 import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
-import HoldfastWire
-import NodeBasics
 import RaftCore
 import Routing
 

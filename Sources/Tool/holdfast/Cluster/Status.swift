@@ -1,7 +1,6 @@
 // Implements `holdfast status`: nodes, groups, leaders and lag.
 
 import ArgumentParser
-import Bytes
 import ClusterStatus
 import HoldfastAdmin
 
@@ -11,23 +10,18 @@ struct Status: AsyncParsableCommand {
         discussion: "Exit code 0 if every group has a leader and no node is too old, else 1."
     )
 
-    @OptionGroup var cluster: ClusterOptions
-
-    @Flag(help: "Print one JSON object instead of text.")
-    var json = false
+    @OptionGroup var options: ClusterWideOptions
 
     @Flag(help: "Show the shard groups even if each has a leader.")
     var groups = false
 
     func run() async throws {
-        let known = await cluster.discover()
+        let known = await options.cluster.discover()
         let status = await poll(
             { await ClusterStatus.fetchAllMembers(known) },
             until: \.hasAllLeaders
         )
-        printOutput(
-            json ? [status.json.encoded] : status.lines(withGroups: groups || !status.hasAllLeaders)
-        )
+        options.show(status.json, or: status.lines(withGroups: groups || !status.hasAllLeaders))
         for (zone, groups) in status.groupsThatDependOnAZone(known.nodes).sorted(by: {
             $0.key < $1.key
         }) {
@@ -36,7 +30,7 @@ struct Status: AsyncParsableCommand {
                     + "have no majority; with 'replicas', 'holdfast rebalance' spreads them"
             )
         }
-        for text in status.warnings where !json { reportError("warning: \(text)") }
+        for text in status.warnings where !options.json { reportError("warning: \(text)") }
         if !status.hasAllLeaders || !status.outdatedNodes.isEmpty { throw CommandFailure.negative }
     }
 }

@@ -52,7 +52,7 @@ enum Systemd {
                 errorOutput: STDERR_FILENO
             )
         } catch {
-            throw SetupError(.unavailable("\(arguments[0]) cannot be started: \(error.reason)"))
+            throw FatalReason.unavailable("\(arguments[0]) cannot be started: \(error.reason)")
         }
         // As long as the unit gives a backup.
         let status = await poll(for: .seconds(7_200), every: .milliseconds(50)) {

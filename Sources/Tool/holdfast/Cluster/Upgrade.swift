@@ -7,7 +7,6 @@ import Bytes
 import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
-import HoldfastWire
 import NodeBasics
 
 struct Upgrade: AsyncParsableCommand {
@@ -22,11 +21,7 @@ struct Upgrade: AsyncParsableCommand {
     )
 }
 
-struct UpgradeOptions: ParsableArguments {
-    @OptionGroup var cluster: ClusterOptions
-
-    @Flag(help: "Print one JSON object instead of text.")
-    var json = false
+extension ClusterWideOptions {
 
     /// Ends the process if no node answers.
     fileprivate func fetch() async -> (KnownCluster, Levels) {
@@ -44,7 +39,7 @@ struct UpgradeStatusCommand: AsyncParsableCommand {
         abstract: "Shows the cluster's format, when it rises, and what each node supports."
     )
 
-    @OptionGroup var options: UpgradeOptions
+    @OptionGroup var options: ClusterWideOptions
 
     func run() async throws {
         let (_, levels) = await options.fetch()
@@ -64,7 +59,7 @@ struct UpgradeHold: AsyncParsableCommand {
         discussion: "At least one node must run the new release. The command can be repeated."
     )
 
-    @OptionGroup var options: UpgradeOptions
+    @OptionGroup var options: ClusterWideOptions
 
     func run() async throws {
         let (cluster, levels) = await options.fetch()
@@ -81,13 +76,9 @@ struct UpgradeHold: AsyncParsableCommand {
         var (holders, problem) = ([String](), "")
         for node in cluster.nodes where !levels.blocking.contains(where: { $0.id == node.number }) {
             do {
-                let reply = try await NodeProbe.send(
-                    node,
-                    ["HOLDFAST", "UPGRADE", "HOLD"],
-                    using: cluster.encryption,
-                    timeout: .seconds(10)
-                )
-                if let error = reply.asError { throw ProbeError(error) }
+                let connection = cluster.connect(to: node, timeout: .seconds(10))
+                defer { connection.close() }
+                try await connection.ask("HOLDFAST", "UPGRADE", "HOLD")
                 holders.append(node.name)
             } catch {
                 problem = "\(node.name): \(error)"
@@ -99,7 +90,7 @@ struct UpgradeHold: AsyncParsableCommand {
             reportError("warning: only \(names) stored the hold; upgraded nodes copy it from there")
         }
         printOutput(
-            ["level": .number(levels.lowest), "heldBy": .list(holders.map(JSON.text))],
+            ["level": .number(levels.lowest), "heldBy": .texts(holders)],
             if: options.json,
             else: "the format stays at \(levels.lowest) until 'holdfast upgrade finalize'"
         )
@@ -116,7 +107,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var options: UpgradeOptions
+    @OptionGroup var options: ClusterWideOptions
 
     func run() async throws {
         let (cluster, levels) = await options.fetch()
@@ -124,7 +115,7 @@ struct UpgradeFinalize: AsyncParsableCommand {
         guard target >= ClusterLevel.floor.rawValue else { throw CommandFailure(levels.advice) }
         if levels.blocking.isEmpty {
             do {
-                _ = try await cluster.administer(["UPGRADE", "FINALIZE"], timeout: .seconds(30))
+                try await cluster.administer(["UPGRADE", "FINALIZE"], timeout: .seconds(30))
             } catch {
                 throw CommandFailure("\(error)")
             }

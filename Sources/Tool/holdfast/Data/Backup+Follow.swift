@@ -5,40 +5,30 @@ import ClusterStatus
 import HoldfastAdmin
 import LogStore
 import NodeBasics
-import Transport
 import UnixSignals
 
 extension Backup {
     func runFollower() async throws {
-        do {
-            try BackupLogWriter.claim(file)
-            while true {
-                try await waitForSeed()
-                let known = await cluster.connect()
-                let follower = try BackupFollower(
-                    known,
-                    into: file,
-                    keep: keep ?? 24,
-                    log: reportError
-                )
-                let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
-                let signalHandler = Task {
-                    for await _ in signals { follower.exit() }
-                }
-                defer { signalHandler.cancel() }
-                try await follower.run(reread: reread) { path, bytes in
-                    notifySystemdOfStart()
-                    printOutput(
-                        ["file": .text(path), "bytes": .number(bytes)],
-                        if: json,
-                        else: "\(path): \(bytes) bytes; following the log"
-                    )
-                }
-                // The files and the nodes may still name different clusters.
-                try await Task.sleep(for: .seconds(1))
+        try BackupLogWriter.claim(file)
+        while true {
+            try await waitForSeed()
+            let known = await cluster.connect()
+            let follower = try BackupFollower(known, into: file, keep: keep ?? 24, log: reportError)
+            let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
+            let signalHandler = Task {
+                for await _ in signals { follower.exit() }
             }
-        } catch let error as LogStoreError {
-            fail(FatalReason(error))
+            defer { signalHandler.cancel() }
+            try await follower.run(reread: reread) { path, bytes in
+                notifySystemdOfStart()
+                printOutput(
+                    ["file": .text(path), "bytes": .number(bytes)],
+                    if: json,
+                    else: "\(path): \(bytes) bytes; following the log"
+                )
+            }
+            // The files and the nodes may still name different clusters.
+            try await Task.sleep(for: .seconds(1))
         }
     }
 

@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import Bytes
-import ClusterConfig
 import ClusterStatus
 import Glibc
 import HoldfastAdmin
@@ -14,23 +13,14 @@ struct Backup: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Writes a running cluster to a file, or keeps a directory current.",
         discussion: """
-            The backup contains everything that was acknowledged before the command began, and \
-            possibly some later changes. The cluster continues to serve clients. If the cluster \
-            encrypts its data, the file is encrypted with the same keys: keep a copy of them too, \
-            since the backup cannot be read without them.
-
-            With --follow the command runs until it is stopped, and also copies each change, \
-            within a second. A restore from that directory loses no logout. The role 'backup' is \
-            enough.
+            The cluster continues to serve. Keep a copy of its keys too: an encrypted backup \
+            cannot be read without them. See docs/operations/backup.md, and for --from \
+            docs/operations/damage.md.
 
             The cluster records the time of a backup that is in a file, for its metrics. It does \
             not for '-', because the reader may fail to store it: read the stored copy back with \
             'holdfast verify - --record'. '-' needs the backup's size in $TMPDIR, or else in \
             /var/tmp, and prints its messages to standard error.
-
-            A cluster that has lost a majority of its disks is unavailable. With --from, the \
-            backup contains the data of one of its nodes; what was acknowledged without that node \
-            is missing.
 
             Exit codes: 0 done, 1 the cluster does not answer as expected, 64 wrong arguments, 65 \
             a node's data is damaged, 73 a process has the directory open, 74 the file or the pipe \
@@ -105,7 +95,7 @@ struct Backup: AsyncParsableCommand {
         let started = ContinuousClock.now
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         let directory = keep == nil ? nil : BackupDirectory(file, of: knownCluster)
-        let outgoing = isPipe ? createOutgoing() : nil
+        let outgoing = try isPipe ? OutgoingBackup() : nil
         let path = outgoing?.path ?? directory?.newBackup ?? file
         let signalHandler = Task {
             for await signal in signals {
@@ -118,96 +108,40 @@ struct Backup: AsyncParsableCommand {
         defer { signalHandler.cancel() }
         let size: UInt64
         do {
-            size = try await write(knownCluster, to: path)
+            if from.isEmpty {
+                size = try await BackupRun(knownCluster, progress: showProgress).run(to: path)
+            } else {
+                let salvage = Salvage(cluster.file.load(), from: from, progress: showProgress)
+                size = try await salvage.run(to: path)
+            }
             if let outgoing { try await send(outgoing) }
         } catch {
             outgoing?.remove()
-            switch error {
-            case .cluster(let text):
-                throw CommandFailure(text)
-            case .reason(let reason): fail(reason)
-            }
+            throw error is ProbeError ? CommandFailure("\(error)") : error
         }
-        var result = Outcome(
-            file: isPipe ? file : path,
-            groups: knownCluster.groupCount,
-            size: size,
-            seconds: (ContinuousClock.now - started).components.seconds
-        )
-        if !isPipe, from.isEmpty { result.isRecorded = await knownCluster.recordBackup() }
-        if let directory, let keep {
-            let pruning = directory.prune(keeping: keep)
-            for problem in pruning.problems { reportError("warning: \(problem)") }
-            result.deleted = pruning.deleted
-        }
-        let lines = json ? [result.json.encoded] : result.lines
+        let seconds = (ContinuousClock.now - started).components.seconds
+        let isRecorded = !isPipe && from.isEmpty ? await knownCluster.recordBackup() : false
+        let pruning = keep.flatMap { directory?.prune(keeping: $0) }
+        reportWarnings(pruning?.problems ?? [])
+        let (groups, deleted) = (knownCluster.groupCount, pruning?.deleted ?? [])
+        let result: JSON = [
+            "file": .text(isPipe ? file : path), "groups": .number(groups), "bytes": .number(size),
+            "recorded": .flag(isRecorded), "deleted": .texts(deleted),
+        ]
+        let summary =
+            "\(isPipe ? "standard output" : path): \(groups) groups, \(size) bytes, in \(seconds) s"
+        let lines = json ? [result.encoded] : [summary] + deleted.map { "deleted \($0)" }
         if isPipe { printToStandardError(lines) } else { printOutput(lines) }
     }
 
-    /// Writes the backup to a file, and returns its size.
-    private func write(_ known: KnownCluster, to path: String) async throws(BackupError) -> UInt64 {
-        var bar = ProgressBar()
-        defer { bar.clear() }
-        guard from.isEmpty else {
-            do {
-                return try await Salvage(cluster.file.load(), from: from) {
-                    bar.show($0, $1, of: $2)
-                }.run(to: path)
-            } catch {
-                switch error {
-                case .reason(let reason): throw .reason(reason)
-                }
-            }
-        }
-        return try await BackupRun(known) { bar.show($0, $1, of: $2) }.run(to: path)
-    }
-
-    private func createOutgoing() -> OutgoingBackup {
-        do {
-            return try OutgoingBackup()
-        } catch {
-            fail(FatalReason(error))
-        }
-    }
-
-    private func send(_ outgoing: OutgoingBackup) async throws(BackupError) {
+    private func send(_ outgoing: OutgoingBackup) async throws {
         // Otherwise a closed pipe would kill the process without a message.
         signal(SIGPIPE, SIG_IGN)
-        let code: CInt
-        do {
-            code = try await outgoing.send(to: STDOUT_FILENO)
-        } catch {
-            throw .reason(FatalReason(error))
-        }
+        let code = try await outgoing.send(to: STDOUT_FILENO)
         guard code != 0 else { return }
-        throw .reason(
-            .disk(
-                "standard output cannot be written: \(String(cString: strerror(code))). The backup "
-                    + "there is incomplete: delete it, check its destination, and run this again"
-            )
+        throw FatalReason.disk(
+            "standard output cannot be written: \(String(cString: strerror(code))). The backup "
+                + "there is incomplete: delete it, check its destination, and run this again"
         )
-    }
-}
-
-/// What a backup has done.
-private struct Outcome {
-    var file: String
-    var groups: Int
-    var size: UInt64
-    var seconds: Int64
-    var isRecorded = false
-    var deleted: [String] = []
-
-    var lines: [String] {
-        let name = file == BackupInput.pipe ? "standard output" : file
-        return ["\(name): \(groups) groups, \(size) bytes, in \(seconds) s"]
-            + deleted.map { "deleted \($0)" }
-    }
-
-    var json: JSON {
-        [
-            "file": .text(file), "groups": .number(groups), "bytes": .number(size),
-            "recorded": .flag(isRecorded), "deleted": .texts(deleted),
-        ]
     }
 }

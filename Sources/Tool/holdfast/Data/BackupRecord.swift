@@ -8,7 +8,7 @@ extension KnownCluster {
     /// backup is good in any case.
     func recordBackup() async -> Bool {
         do {
-            _ = try await administer(["BACKUP", "DONE"])
+            try await administer(["BACKUP", "DONE"])
             return true
         } catch {
             reportError(

@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import Bytes
-import ClusterStatus
 import HoldfastAdmin
 import NodeBasics
 
@@ -13,9 +12,8 @@ struct ExportCommand: AsyncParsableCommand, RedisSide {
         abstract: "Copies the keys of one database to a Redis server, with their deadlines.",
         discussion: """
             The cluster is only read. Hold the traffic until the applications have switched: later \
-            logins and logouts do not reach the copy. Sessions of SESSION CREATE are no keys, and \
-            stay behind. Any node of a Redis Cluster stands for all of it. The run ends by reading \
-            every copy back.
+            logins and logouts do not reach the copy. Any node of a Redis Cluster stands for all \
+            of it. See docs/guides/going-back.md.
 
             Exit codes: 0 done, 1 refused because it could do harm, 64 wrong arguments, 69 the \
             target or the cluster has failed or refused, 130 interrupted.
@@ -45,24 +43,15 @@ struct ExportCommand: AsyncParsableCommand, RedisSide {
             saying: dryRun ? "interrupted" : "interrupted. \(Self.advice)"
         )
         defer { signalHandler.cancel() }
-        var bar = ProgressBar()
-        let export: Export
-        do {
-            let here = try await options.connect(to: database)
-            export = try await Export(from: here, to: url, tls: options.server.tls)
-        } catch {
-            fail(.unavailable("\(error)"))
-        }
+        let here = try await options.connect(to: database)
+        let export = try await Export(from: here, to: url, tls: options.server.tls)
         (export.scan, export.replaces, export.isDryRun) = (options.scan, replace, dryRun)
-        export.scan.progress = { label, done, total in bar.show(label, done, of: total) }
         do {
             try await export.run()
         } catch {
-            bar.clear()
             let text = "\(error). " + (export.hasWritten ? Self.advice : "Nothing was changed")
             throw export.isRefused ? CommandFailure(text) : CommandFailure(.unavailable(text))
         }
-        bar.clear()
         if export.kept > 0 {
             reportError(
                 "warning: \(export.kept) keys that only the target has stay, because they are not "

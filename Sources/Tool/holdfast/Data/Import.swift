@@ -6,7 +6,6 @@ import ClusterStatus
 import Glibc
 import HoldfastAdmin
 import NodeBasics
-import Transport
 import UnixSignals
 
 extension ImportPreference: ExpressibleByArgument {}
@@ -18,10 +17,9 @@ struct ImportCommand: AsyncParsableCommand, RedisSide {
         abstract: "Copies the keys of a Redis server, with their deadlines.",
         discussion: """
             The source is only read. Run this before the applications switch over, and again \
-            afterwards: a repeat copies what has changed, and deletes the copies of keys that the \
-            source has deleted. It never replaces or revives a key that a client has created or \
-            deleted in the cluster. Repeats are possible for three days, or until --finish. Any \
-            node of a Redis Cluster stands for all of it. With --node it needs the role operator.
+            afterwards: a repeat carries over changes and deletions. See docs/guides/import.md. \
+            Any node of a Redis Cluster stands for all of it. With --node it needs the role \
+            operator.
 
             Exit codes: 0 done, 1 keys were skipped, are undecided or differ, or --node has \
             refused the user, 64 wrong arguments, 69 the source or the cluster has failed or \
@@ -71,7 +69,6 @@ struct ImportCommand: AsyncParsableCommand, RedisSide {
         let (url, number) = try options.read(source)
         let signalHandler = await exitAtSignal(saying: "interrupted; run the command again")
         defer { signalHandler.cancel() }
-        var bar = ProgressBar()
         let report: Import.Report
         var canRepeat = false
         do throws(ProbeError) {
@@ -79,11 +76,7 @@ struct ImportCommand: AsyncParsableCommand, RedisSide {
             (run.preference, run.isAgain, run.acceptsNewSource) = (prefer, again, newSource)
             if let file = list.map(KeyList.init) { run.onProblem = { file.add($0.rawValue, $1) } }
             run.scan = options.scan
-            run.scan.progress = { label, done, total in bar.show(label, done, of: total) }
-            run.onWarning = { text in
-                bar.clear()
-                reportError("warning: \(text)")
-            }
+            run.onWarning = { reportWarnings([$0]) }
             defer { canRepeat = run.canRepeat }
             guard let url, !finish else {
                 guard try await run.finish() else {
@@ -104,10 +97,8 @@ struct ImportCommand: AsyncParsableCommand, RedisSide {
             }
             report = run.report
         } catch {
-            bar.clear()
             fail(.unavailable(canRepeat ? "\(error); run the command again" : "\(error)"))
         }
-        bar.clear()
         show(report)
         if report.counts.keys.contains(where: \.isProblem) { throw CommandFailure.negative }
     }

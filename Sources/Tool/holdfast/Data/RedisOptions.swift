@@ -33,7 +33,9 @@ struct RedisOptions<Command: RedisSide>: ParsableArguments {
     @Flag(help: "Print one JSON object instead of text, also for a failure.")
     var json = false
 
-    var scan: KeyScan { KeyScan(pattern: match, sessions: others ? sessions.names : nil) }
+    var scan: KeyScan {
+        KeyScan(pattern: match, sessions: others ? sessions.names : nil, progress: showProgress)
+    }
 
     /// Returns the server and the cluster's database. Throws if the options are wrong.
     func check(_ text: String?) throws -> (url: RedisURL?, database: Int) {

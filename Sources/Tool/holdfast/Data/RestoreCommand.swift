@@ -15,12 +15,10 @@ struct RestoreCommand: AsyncParsableCommand {
         commandName: "restore",
         abstract: "Sets this machine's node up from a backup, for a new cluster.",
         discussion: """
-            Run it on every node, with the same backup and options. It writes the data directory \
-            and the configuration, with a new 'cluster-id'; a file that has another id than the \
-            backup is used as it is. Under systemd it then starts the package's node.
-
-            It keeps the sessions only if 'holdfast backup --follow' was current when the cluster \
-            stopped. Otherwise choose --end-all or --keep-sessions.
+            Run it on every node, with the same backup and options (docs/operations/backup.md). It \
+            writes the data directory and the configuration, with a new 'cluster-id'; a file that \
+            has another id than the backup is used as it is. Under systemd it then starts the \
+            package's node.
 
             A restored node refuses nodes that were restored differently. A node with --join or \
             'join: true' may start empty instead. A backup from standard input needs its size in \
@@ -92,8 +90,8 @@ struct RestoreCommand: AsyncParsableCommand {
     func run() async throws {
         let path = absolutePath(cluster.config ?? ClusterConfiguration.defaultPath)
         var ending = Restore.Ending()
-        (ending.endsAll, ending.keepsOthers, ending.list) = (endAll, keepSessions, readList())
-        var (files, bar) = (try Installation(in: splitPath(path).directory), ProgressBar())
+        (ending.endsAll, ending.keepsOthers, ending.list) = (endAll, keepSessions, try readList())
+        var files = try Installation(in: splitPath(path).directory)
         let (backup, summary, directory): (OpenBackup, Restore.Summary, String)
         let configuration: ClusterConfiguration
         do {
@@ -107,11 +105,9 @@ struct RestoreCommand: AsyncParsableCommand {
                 with: &files
             )
             if let groups, groups != configuration.groupCount {
-                throw StartError.reason(
-                    .configuration(
-                        "--groups is \(groups), but the configuration has "
-                            + "\(configuration.groupCount) groups"
-                    )
+                throw FatalReason.configuration(
+                    "--groups is \(groups), but the configuration has "
+                        + "\(configuration.groupCount) groups"
                 )
             }
             let own = try NodeChoice(option: node, in: configuration).require().node
@@ -123,14 +119,11 @@ struct RestoreCommand: AsyncParsableCommand {
                 directory: directory,
                 ending: ending,
                 splitsGroups: groups != nil,
-                progress: { bar.show($0, $1, of: $2) }
+                progress: showProgress
             ).run()
-            bar.clear()
         } catch {
-            bar.clear()
             files.undo()
-            if case StartError.reason(let reason) = error { fail(reason) }
-            fail(.configuration((error as? InvalidValue)?.problem ?? "\(error)"))
+            throw (error as? InvalidValue).map { FatalReason.configuration($0.problem) } ?? error
         }
         let starts =
             files.paths.contains(ClusterConfiguration.packagePath) && data == nil
@@ -167,7 +160,7 @@ struct RestoreCommand: AsyncParsableCommand {
         return source
     }
 
-    private func readList() -> EndedSessions? {
+    private func readList() throws -> EndedSessions? {
         guard !revoked.isEmpty else { return nil }
         var text = ""
         for path in revoked {
@@ -175,13 +168,13 @@ struct RestoreCommand: AsyncParsableCommand {
             do {
                 text += try FileText.read(path, bytesMax: Self.revokedBytesMax)
             } catch {
-                fail(.usage("\(path) cannot be read: \(error.reason)"))
+                throw FatalReason.usage("\(path) cannot be read: \(error.reason)")
             }
         }
         do {
             return try EndedSessions(text)
         } catch {
-            fail(.usage("\(revoked.joined(separator: " + ")): \(error)"))
+            throw FatalReason.usage("\(revoked.joined(separator: " + ")): \(error)")
         }
     }
 

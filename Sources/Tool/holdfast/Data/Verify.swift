@@ -5,6 +5,7 @@ import Bytes
 import ClusterConfig
 import Glibc
 import HoldfastAdmin
+import LogStore
 import NodeBasics
 import Sealing
 
@@ -71,24 +72,14 @@ struct Verify: AsyncParsableCommand {
     func run() async throws {
         let source = source
         if case .file(let path)? = source, access(path, F_OK) != 0, errno == ENOENT {
-            fail(
-                .configuration(
-                    "there is no keys file \(path): run this on a node, or name a copy with --keys"
-                )
+            throw FatalReason.configuration(
+                "there is no keys file \(path): run this on a node, or name a copy with --keys"
             )
         }
         guard !isBackup else { return try await verifyBackup(keys: source) }
-        var bar = ProgressBar()
-        let check: DataCheck
-        do {
-            check = try DataCheck.run(path, keys: source) { bar.show($0, $1, of: $2) }
-        } catch .reason(let reason) {
-            bar.clear()
-            fail(reason)
-        }
-        bar.clear()
+        let check = try DataCheck(path, keys: source, progress: showProgress)
         printOutput(json ? [check.json.encoded] : check.lines(path))
-        if !check.problems.isEmpty { throw CommandFailure(.damage("")) }
+        if !check.problems.isEmpty { throw FatalReason.damage("") }
     }
 }
 
@@ -97,12 +88,13 @@ extension DataCheck {
         var lines: [String] = []
         if let owner {
             lines.append(
-                "\(path): node \(owner.node) of cluster \(owner.cluster), \(groupCount) groups"
+                "\(path): node \(owner.node) of cluster \(owner.cluster), "
+                    + "\(report.groupCount) groups"
             )
         }
         lines += [
-            "log: \(rows) rows, \(rowBytes) bytes, \(entries) entries",
-            "snapshots: \(snapshots), \(snapshotBytes) bytes",
+            "log: \(report.rows) rows, \(report.rowBytes) bytes, \(report.entries) entries",
+            "snapshots: \(report.snapshots), \(report.snapshotBytes) bytes",
             "encrypted with: \(keys.isEmpty ? "nothing" : keys.joined(separator: ", "))"
                 + (isClear && !keys.isEmpty ? "; some data is unencrypted" : ""),
         ]
@@ -124,8 +116,8 @@ extension DataCheck {
     }
 
     /// The most severe consequence; `nil` if there is no damage.
-    private var worstConsequence: Consequence? {
-        let order: [Consequence] = [.refused, .repaired, .tolerated]
+    private var worstConsequence: DirectoryReport.Consequence? {
+        let order: [DirectoryReport.Consequence] = [.refused, .repaired, .tolerated]
         return order.first { consequence in problems.contains { $0.consequence == consequence } }
     }
 
@@ -135,10 +127,11 @@ extension DataCheck {
         }
         let node: JSON? = owner.map { ["node": .number($0.node), "cluster": .text($0.cluster)] }
         let rest: JSON = [
-            "groups": .number(groupCount), "rows": .number(rows), "rowBytes": .number(rowBytes),
-            "entries": .number(entries), "snapshots": .number(snapshots),
-            "snapshotBytes": .number(snapshotBytes), "keys": .texts(keys), "clear": .flag(isClear),
-            "sound": .flag(problems.isEmpty), "problems": .list(list),
+            "groups": .number(report.groupCount), "rows": .number(report.rows),
+            "rowBytes": .number(report.rowBytes), "entries": .number(report.entries),
+            "snapshots": .number(report.snapshots), "snapshotBytes": .number(report.snapshotBytes),
+            "keys": .texts(keys), "clear": .flag(isClear), "sound": .flag(problems.isEmpty),
+            "problems": .list(list),
         ]
         return (node ?? [:]) + rest
     }

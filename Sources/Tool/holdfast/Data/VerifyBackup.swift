@@ -10,18 +10,15 @@ import Sealing
 extension Verify {
     func verifyBackup(keys source: KeySource?) async throws {
         let input = BackupInput(path)
-        var bar = ProgressBar()
         let check: BackupCheck
         do {
-            check = try BackupCheck(input, keys: source) { bar.show($0, $1, of: $2) }
-        } catch .reason(let reason) {
-            bar.clear()
-            if json, case .damage(let text) = reason {
+            check = try BackupCheck(input, keys: source, progress: showProgress)
+        } catch {
+            if json, case .damage(let text) = error {
                 printOutput(json: ["sound": .flag(false), "problems": [["problem": .text(text)]]])
             }
-            fail(reason)
+            throw error
         }
-        bar.clear()
         var isRecorded = false
         if record {
             let known = await cluster.discover()

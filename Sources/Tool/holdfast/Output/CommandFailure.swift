@@ -1,16 +1,20 @@
 // Ends a command with a message and one of the exit codes that `holdfast --help` lists.
 
 import Bytes
+import ClusterConfig
+import ClusterStatus
 import Glibc
 import HoldfastAdmin
+import LogStore
 import NodeBasics
+import Sealing
 
 struct CommandFailure: Error {
     /// For a check whose output has the reason.
     static let negative = CommandFailure("")
 
     private let message: String
-    private var code: Int32 = 1
+    private let code: Int32
 
     /// By default, the cluster has refused, or a check has failed.
     init(_ message: String, code: Int32 = 1) { (self.message, self.code) = (message, code) }
@@ -19,11 +23,16 @@ struct CommandFailure: Error {
         (message, code) = (start + reason.message, reason.exitCode)
     }
 
-    init(from failure: AdminFailure) {
-        if case .refused(let text) = failure {
-            self.init(text)
-        } else {
-            self.init(FatalReason.unavailable("\(failure)"))
+    /// Chooses the exit code for an error of a command. Returns `nil` for those of the parser.
+    init?(from error: any Error) {
+        switch error {
+        case let failure as CommandFailure: self = failure
+        case let reason as FatalReason: self.init(reason)
+        case let error as LogStoreError: self.init(FatalReason(error))
+        case AdminFailure.refused, is KeyRingError: self.init("\(error)")
+        case is AdminFailure, is ProbeError: self.init(.unavailable("\(error)"))
+        case is ConfigurationError, is KeySourceError: self.init(.configuration("\(error)"))
+        default: return nil
         }
     }
 

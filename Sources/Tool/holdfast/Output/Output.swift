@@ -32,6 +32,7 @@ func clearScreen() { _ = writeOutput("\u{1b}[H\u{1b}[2J") }
 
 /// Writes to standard output without buffering. Returns 0, or the `errno` of the failure.
 func writeOutput(_ text: String) -> CInt {
+    clearProgress()
     // Otherwise a closed pipe would kill the process.
     signal(SIGPIPE, SIG_IGN)
     return writeAll(Array(text.utf8)[...], to: STDOUT_FILENO)
@@ -44,6 +45,7 @@ func reportWarnings(_ texts: [String]) { for text in texts { reportError("warnin
 
 /// Prints lines to standard error, as when standard output carries a backup.
 func printToStandardError(_ lines: [String]) {
+    clearProgress()
     writeToStandardError(lines.map { TerminalText.line($0) + "\n" }.joined())
 }
 

@@ -1,26 +1,23 @@
 // Shows the progress of long commands on standard error: a bar on a terminal, otherwise a line
-// every ten seconds. Shows nothing in the first two seconds.
+// every ten seconds. Shows nothing in the first two seconds. Other output removes the bar.
 
 import Glibc
+import Synchronization
 
-struct ProgressBar {
-    private let started = ContinuousClock.now
-    private var text = ProgressText(isTerminal: isatty(STDERR_FILENO) == 1)
+private let bar = Mutex(
+    (started: ContinuousClock.now, text: ProgressText(isTerminal: isatty(STDERR_FILENO) == 1))
+)
 
-    /// Shows that `done` of `total` steps are done.
-    mutating func show(_ label: String, _ done: Int, of total: Int) {
-        if let next = text.show(label, done, of: total, after: .now - started) {
-            writeToStandardError(next)
-        }
-    }
-
-    /// Removes the bar from the terminal.
-    mutating func clear() {
-        if let last = text.clear() { writeToStandardError(last) }
+func showProgress(_ label: String, _ done: Int, _ total: Int) {
+    bar.withLock {
+        let text = $0.text.show(label, done, of: total, after: .now - $0.started)
+        if let text { writeToStandardError(text) }
     }
 }
 
-/// The text that a `ProgressBar` writes, and its timing.
+func clearProgress() { bar.withLock { writeToStandardError($0.text.clear() ?? "") } }
+
+/// The text of the progress, and its timing.
 struct ProgressText {
     let isTerminal: Bool
     private var lastShown: Duration?

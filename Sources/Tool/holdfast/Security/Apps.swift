@@ -5,8 +5,6 @@ import Bytes
 import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
-import HoldfastWire
-import NodeBasics
 
 struct AppsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -45,7 +43,7 @@ struct AppSettings: ParsableArguments {
     var maxMemory: Int?
 
     /// Makes the change, and shows the application.
-    fileprivate func send(_ verb: String, _ options: UserOptions, isForced: Bool = false)
+    fileprivate func send(_ verb: String, _ options: ClusterWideOptions, isForced: Bool = false)
         async throws
     {
         var arguments = ["APPS", verb, name]
@@ -65,7 +63,7 @@ struct AppsAdd: AsyncParsableCommand {
         abstract: "Adds an application."
     )
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var options: ClusterWideOptions
     @OptionGroup var settings: AppSettings
 
     func run() async throws { try await settings.send("ADD", options) }
@@ -77,7 +75,7 @@ struct AppsSet: AsyncParsableCommand {
         abstract: "Changes the databases or the limit of an application; of 'default', the limit."
     )
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var options: ClusterWideOptions
     @OptionGroup var settings: AppSettings
 
     @Flag(help: "Also reorder databases that have keys, or return them with these to 'default'.")
@@ -98,12 +96,11 @@ struct AppsList: AsyncParsableCommand {
         abstract: "Lists the applications, with their databases, sessions, keys and memory."
     )
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var options: ClusterWideOptions
 
-    func run() async {
-        let apps = await options.cluster.connect().listing().apps
-        let json: JSON = ["apps": .list(apps.map(\.json))]
-        printOutput(options.json ? [json.encoded] : ListedApp.table(apps))
+    func run() async throws {
+        let apps = try await options.cluster.connect().listing().apps
+        options.show(["apps": .list(apps.map(\.json))], or: ListedApp.table(apps))
     }
 }
 
@@ -117,7 +114,7 @@ struct AppsEmpty: AsyncParsableCommand {
     /// A session that is rotated can escape one pass.
     private static let passesMax = 3
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var options: ClusterWideOptions
 
     @Argument(help: "The application's name.")
     var name: String
@@ -134,7 +131,7 @@ struct AppsEmpty: AsyncParsableCommand {
         }
         reportError("deleting \(amount) of '\(name)'")
         for _ in 0..<Self.passesMax {
-            await cluster.require(["APPS", "EMPTY", name], timeout: .seconds(600))
+            try await cluster.administer(["APPS", "EMPTY", name], timeout: .seconds(600))
             let left = try await find(in: cluster)
             guard left.sessions + left.keys == 0 else { continue }
             return printOutput(options.json ? left.json.encoded : "\(name) is empty")
@@ -143,7 +140,7 @@ struct AppsEmpty: AsyncParsableCommand {
     }
 
     private func find(in cluster: KnownCluster) async throws -> ListedApp {
-        if let app = await cluster.listing()[name] { return app }
+        if let app = try await cluster.listing()[name] { return app }
         throw CommandFailure("no application '\(name)'; see 'holdfast apps list'")
     }
 }
@@ -154,18 +151,18 @@ struct AppsRemove: AsyncParsableCommand {
         abstract: "Removes an application that has no users, sessions or keys."
     )
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var options: ClusterWideOptions
 
     @Argument(help: "The application's name.")
     var name: String
 
     func run() async throws {
         try await options.change(name, ["APPS", "REMOVE", name])
-        options.show(name, "is removed")
+        options.show(["name": .text(name)], or: ["\(name) is removed"])
     }
 }
 
-extension UserOptions {
+extension ClusterWideOptions {
     /// Changes an application, and waits until the nodes know the change.
     @discardableResult
     fileprivate func change(_ name: String, _ arguments: [String], isForced: Bool = false)
@@ -175,30 +172,18 @@ extension UserOptions {
         defer { notice.cancel() }
         let known = await cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
-        let before = await known.listing()[name].map(AppSetting.init)
+        let before = try await known.listing()[name].map(AppSetting.init)
         let others = Settings(
-            rules: await known.rules().filter { !$0.isBuiltIn }.map(RuleSetting.init)
+            rules: try await known.rules().filter { !$0.isBuiltIn }.map(RuleSetting.init)
         )
-        await known.require(arguments + (isForced ? ["FORCE"] : []), timeout: .seconds(30))
+        try await known.administer(arguments + (isForced ? ["FORCE"] : []), timeout: .seconds(30))
         await watch.finish(known, changing: "applications")
-        let settled = await known.listing()
+        let settled = try await known.listing()
         let new = settled[name].map(AppSetting.init)
         new?.reportChanges(from: before)
         try (new ?? AppSetting(name: name)).check(replacing: before, in: others)
-        do {
-            if !isForced, let before { try settled.checkReturns(of: before) }
-        } catch {
-            throw CommandFailure(from: error)
-        }
+        if !isForced, let before { try settled.checkReturns(of: before) }
         return settled
-    }
-}
-
-extension KnownCluster {
-    func listing() async -> AppListing {
-        guard let listing = AppListing(await require(["APPS", "LIST"]))
-        else { fail(.unavailable("the reply is no list of applications: is it holdfastd?")) }
-        return listing
     }
 }
 

@@ -25,24 +25,13 @@ struct AuditFollow: AsyncParsableCommand {
         commandName: "follow",
         abstract: "Records the events of sessions and of the cluster until it is stopped.",
         discussion: """
-            Records each login, renewal and end of a session; each change of users, policies, \
-            members, keys and the format; and refused attempts, counted by minute and \
-            address.
+            The file gets one JSON object per line, with the hash of the previous one; with \
+            --syslog it stores only the position. Keep the hash that is printed each hour on \
+            another machine. The command needs the role 'operator', and continues after a restart. \
+            See docs/operations/audit.md.
 
-            FILE gets one JSON object per line. After a restart the command continues where it \
-            stopped: no event is missing or duplicated. (After a restore from a backup, events \
-            from before the backup are repeated.) Each line has the hash of the previous line. \
-            The latest hash is printed to standard output once an hour: keep it on another \
-            machine, for 'holdfast audit verify --head'. If logrotate moves, removes or empties \
-            FILE, the trail continues in a new FILE.
-
-            With --syslog, the lines go to a syslog server, and FILE stores only the position. If \
-            the server does not accept them, they wait, and standard error reports it.
-
-            If the cluster has users, log in as one with the role 'operator'. After a failure \
-            the command reads the configuration, keys, authorities and password file again. It \
-            reports an outage once a minute, and exits if its login or the nodes' certificates \
-            stay refused.
+            After a failure it reads its files again. It exits if its login or the nodes' \
+            certificates stay refused. After a restore, it repeats the earlier events.
 
             Exit codes: 0 done, 1 refused, 64 wrong arguments, 69 the cluster could not be \
             reached, 74 the file cannot be written, 78 an error in the configuration.
@@ -99,8 +88,8 @@ struct AuditFollow: AsyncParsableCommand {
             let trail = try SyslogTrail(file, format, from: start)
             let socket = SyslogSocket(syslog)
             try await follow(trail) { try await send(trail, by: socket) }
-        } catch let error as AuditTrail.Failure {
-            throw CommandFailure(.disk("\(error)"))
+        } catch let error as LogStoreError {
+            throw FatalReason.disk("\(error)")
         }
     }
 
@@ -211,19 +200,17 @@ struct AuditVerify: ParsableCommand {
     func run() throws {
         var check = AuditCheck(lookingFor: head)
         for path in AuditCheck.files(of: file) {
-            do throws(LogStoreError) {
-                guard let line = try check.firstBreak(in: path) else { continue }
-                failVerification(
-                    "\(path): line \(line) does not match the hash of the previous line: one of "
-                        + "the two was changed, or lines were removed, added or moved there"
-                )
-            } catch {
-                failVerification("\(error)")
-            }
+            let broken: Int?
+            do { broken = try check.firstBreak(in: path) } catch { fail(.damage("\(error)")) }
+            guard let broken else { continue }
+            throw FatalReason.damage(
+                "\(path): line \(broken) does not match the hash of the previous line: one of the "
+                    + "two was changed, or lines were removed, added or moved there"
+            )
         }
-        if check.lineCount == 0 { failVerification("\(file) has no lines") }
+        if check.lineCount == 0 { throw FatalReason.damage("\(file) has no lines") }
         if let head, !check.isFound {
-            failVerification(
+            throw FatalReason.damage(
                 "no line has the hash \(head): the trail was truncated, changed or replaced"
             )
         }
@@ -233,9 +220,6 @@ struct AuditVerify: ParsableCommand {
         printOutput("intact: \(check.lineCount) lines\(caveats)")
     }
 
-    private func failVerification(_ text: String) -> Never {
-        fail(.damage(text))
-    }
 }
 
 /// Formats a time as RFC 3339, in UTC.

@@ -5,7 +5,6 @@
 
 import ArgumentParser
 import Bytes
-import HoldfastAdmin
 import LogStore
 import NodeBasics
 import Sealing
@@ -50,9 +49,8 @@ struct KeysNew: ParsableCommand {
             printOutput("copy the file to all nodes, and keep a copy apart from the data")
             return
         }
-        let added = try keys.change { () throws(KeyRingError) in
-            try ring.addingKey(created: .now)
-        }
+        let added = try ring.addingKey(created: .now)
+        keys.write(added)
         printOutput("added the key \(added.newest), which is not active")
         printOutput("before 'rotate', all nodes need it, and clients with TLS need a new ca.pem")
         keys.printNextStep()
@@ -82,7 +80,7 @@ struct KeysRotate: ParsableCommand {
             printOutput("the key \(id) is already active")
             return
         }
-        try keys.change { () throws(KeyRingError) in try ring.activating(id) }
+        keys.write(try ring.activating(id))
         printOutput("the key \(id) is active in \(keys.file), instead of \(ring.active)")
         printOutput("a node that reads this file locks out TLS clients that lack the new ca.pem")
         keys.printNextStep()
@@ -107,12 +105,10 @@ struct KeysRemove: ParsableCommand {
         let ring = keys.read()
         let id = parseKeyID(key)
         let removed = RemovedKeys(of: keys.file)
-        try keys.change { () throws(KeyRingError) in
-            let (rest, key) = (try ring.removing(id), try ring.only(id))
-            // First, so that a crash leaves the key in both files instead of in neither.
-            orExit { try removed.keep(key) }
-            return rest
-        }
+        let (rest, single) = (try ring.removing(id), try ring.only(id))
+        // First, so that a crash leaves the key in both files instead of in neither.
+        orExit { try removed.keep(single) }
+        keys.write(rest)
         printOutput("removed the key \(id) from \(keys.file)")
         printOutput("it is now in \(removed.path(of: id)): keep that as long as older backups")
         keys.printNextStep()
@@ -147,7 +143,7 @@ struct KeysAdd: ParsableCommand {
         guard let other = keys.readIfExists(path) else {
             fail(.usage("\(path) does not exist: pass --from with a file that has the key \(id)"))
         }
-        try keys.change { () throws(KeyRingError) in try ring.adding(id, from: other) }
+        keys.write(try ring.adding(id, from: other))
         printOutput("added the key \(id), which is not active")
         keys.printNextStep()
     }
@@ -215,18 +211,6 @@ struct KeysFile: ParsableArguments {
         }
     }
 
-    /// Writes the changed keys, or reports why the change is refused.
-    @discardableResult
-    fileprivate func change(_ change: () throws(KeyRingError) -> KeyRing) throws -> KeyRing {
-        let ring: KeyRing
-        do {
-            ring = try change()
-        } catch {
-            throw CommandFailure("\(error)")
-        }
-        write(ring)
-        return ring
-    }
 }
 
 /// Ends the process if an access to a keys file fails.

@@ -6,7 +6,6 @@ import Bytes
 import ClusterStatus
 import Commands
 import HoldfastAdmin
-import HoldfastWire
 import NodeBasics
 import Secrets
 package import StateMachine
@@ -33,21 +32,21 @@ struct UsersCommand: AsyncParsableCommand {
     )
 }
 
+/// The options of the commands on one user.
 struct UserOptions: ParsableArguments {
-    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var options: ClusterWideOptions
 
-    @Flag(help: "Print JSON instead of text.")
-    var json = false
+    @Argument(help: "The user's name.")
+    var name: String
 
     /// Makes a change to a user, calls `show`, and waits until the nodes know the change. If
     /// `change` returns `false`, reports `problem` instead, or that the user is unknown.
     func change(
-        _ name: String,
         orReport problem: String? = nil,
         _ change: (Users) async throws -> Bool,
         show: () -> Void
     ) async throws {
-        let known = await cluster.discover()
+        let known = await options.cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
         guard try await change(Users(of: known)) else {
             throw CommandFailure(problem ?? "no user '\(name)'; see 'holdfast users list'")
@@ -57,15 +56,13 @@ struct UserOptions: ParsableArguments {
         await watch.finish(known, changing: "users")
     }
 
-    /// Does the same, and prints the user's name with `result`.
-    func change(_ name: String, saying result: String, _ body: (Users) async throws -> Bool)
-        async throws
-    {
-        try await change(name, body) { show(name, result) }
-    }
-
-    func show(_ name: String, _ successText: String) {
-        printOutput(["name": .text(name)], if: json, else: "\(name) \(successText)")
+    /// Does the same for a subcommand of USERS, and prints the user's name with `result`.
+    func send(_ verb: String, _ words: String..., saying result: String) async throws {
+        try await change {
+            try await $0.change([verb, name] + words)
+        } show: {
+            options.show(["name": .text(name)], or: ["\(name) \(result)"])
+        }
     }
 }
 
@@ -96,7 +93,8 @@ struct PasswordOptions: ParsableArguments {
         )
     }
 
-    func show(_ name: String, _ password: String, json: Bool, isSecond: Bool = false) {
+    func show(_ password: String, of user: UserOptions, isSecond: Bool = false) {
+        let (name, json) = (user.name, user.options.json)
         guard newPasswordFile == nil else {
             guard json || !quiet else { return }
             return printOutput(["name": .text(name)], if: json, else: "\(name): done")
@@ -122,11 +120,8 @@ struct UsersAdd: AsyncParsableCommand {
         abstract: "Adds a user and prints the generated password."
     )
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var user: UserOptions
     @OptionGroup var password: PasswordOptions
-
-    @Argument(help: "The user's name.")
-    var name: String
 
     @Option(help: "\(UserRole.allNames).")
     var role: UserRole
@@ -136,10 +131,10 @@ struct UsersAdd: AsyncParsableCommand {
 
     func run() async throws {
         let secret = password.resolve()
-        let role = role.name
+        let (name, role) = (user.name, role.name)
         try UserSetting(name: name, role: role, app: application).check(replacing: nil)
         if application == nil, !self.role.spansCluster,
-            case let apps = await options.cluster.connect().listing().apps.map(\.name),
+            case let apps = try await user.options.cluster.connect().listing().apps.map(\.name),
             apps.count > 1
         {
             throw ValidationError(
@@ -148,10 +143,10 @@ struct UsersAdd: AsyncParsableCommand {
         }
         let problem =
             "the user '\(name)' exists already; 'holdfast users password' sets a new password"
-        try await options.change(name, orReport: problem) {
+        try await user.change(orReport: problem) {
             try await $0.add(name, role: role, verifier: secret.verifier(nil), to: application)
         } show: {
-            password.show(name, secret.password, json: options.json)
+            password.show(secret.password, of: user)
         }
     }
 }
@@ -181,11 +176,8 @@ struct UsersPassword: AsyncParsableCommand {
 
     @Flag var step: Step?
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var user: UserOptions
     @OptionGroup var password: PasswordOptions
-
-    @Argument(help: "The user's name.")
-    var name: String
 
     func validate() throws {
         guard password.newPasswordFile == nil || step == nil || step == .retainCurrent else {
@@ -195,12 +187,12 @@ struct UsersPassword: AsyncParsableCommand {
 
     func run() async throws {
         guard step == nil || step == .retainCurrent else {
-            return try await options.change(name, saying: "has one password") {
-                try await $0.discardPassword(of: name, isOld: step == .discardOld)
-            }
+            let which = step == .discardOld ? "OLD" : "NEW"
+            return try await user.send("PASSWORD", "DISCARD", which, saying: "has one password")
         }
-        let (secret, isChosen) = (password.resolve(), password.newPasswordFile != nil)
-        try await options.change(name) { users in
+        let (name, secret) = (user.name, password.resolve())
+        let isChosen = password.newPasswordFile != nil
+        try await user.change { users in
             // A new verifier would close the connections, also for the same password.
             let stored =
                 isChosen && step == nil
@@ -213,9 +205,11 @@ struct UsersPassword: AsyncParsableCommand {
             guard step == nil else {
                 return try await users.addPassword(of: name, verifier: secret.verifier)
             }
-            return try await users.change(name, ["VERIFIER", stored ?? secret.verifier(nil)])
+            return try await users.change([
+                "CHANGE", name, "VERIFIER", stored ?? secret.verifier(nil),
+            ])
         } show: {
-            password.show(name, secret.password, json: options.json, isSecond: step != nil)
+            password.show(secret.password, of: user, isSecond: step != nil)
         }
     }
 }
@@ -226,18 +220,13 @@ struct UsersRole: AsyncParsableCommand {
         abstract: "Changes the role of a user, and closes the user's connections."
     )
 
-    @OptionGroup var options: UserOptions
-
-    @Argument(help: "The user's name.")
-    var name: String
+    @OptionGroup var user: UserOptions
 
     @Argument(help: "\(UserRole.allNames).")
     var role: UserRole
 
     func run() async throws {
-        try await options.change(name, saying: "has the role \(role.name)") {
-            try await $0.change(name, ["ROLE", role.name])
-        }
+        try await user.send("CHANGE", "ROLE", role.name, saying: "has the role \(role.name)")
     }
 }
 
@@ -248,18 +237,13 @@ struct UsersMove: AsyncParsableCommand {
         discussion: "The sessions that the user has created stay in their application."
     )
 
-    @OptionGroup var options: UserOptions
-
-    @Argument(help: "The user's name.")
-    var name: String
+    @OptionGroup var user: UserOptions
 
     @Argument(help: "The application, or 'default'.")
     var application: String
 
     func run() async throws {
-        try await options.change(name, saying: "belongs to \(application)") {
-            try await $0.move(name, to: application)
-        }
+        try await user.send("MOVE", application, saying: "belongs to \(application)")
     }
 }
 
@@ -269,15 +253,10 @@ struct UsersDisable: AsyncParsableCommand {
         abstract: "Disables a user, and closes the user's connections."
     )
 
-    @OptionGroup var options: UserOptions
-
-    @Argument(help: "The user's name.")
-    var name: String
+    @OptionGroup var user: UserOptions
 
     func run() async throws {
-        try await options.change(name, saying: "is disabled") {
-            try await $0.change(name, ["STATE", "OFF"])
-        }
+        try await user.send("CHANGE", "STATE", "OFF", saying: "is disabled")
     }
 }
 
@@ -287,15 +266,10 @@ struct UsersEnable: AsyncParsableCommand {
         abstract: "Enables a disabled user."
     )
 
-    @OptionGroup var options: UserOptions
-
-    @Argument(help: "The user's name.")
-    var name: String
+    @OptionGroup var user: UserOptions
 
     func run() async throws {
-        try await options.change(name, saying: "is enabled") {
-            try await $0.change(name, ["STATE", "ON"])
-        }
+        try await user.send("CHANGE", "STATE", "ON", saying: "is enabled")
     }
 }
 
@@ -305,14 +279,9 @@ struct UsersRemove: AsyncParsableCommand {
         abstract: "Removes a user. Without users, each node serves only its own machine."
     )
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var user: UserOptions
 
-    @Argument(help: "The user's name.")
-    var name: String
-
-    func run() async throws {
-        try await options.change(name, saying: "is removed") { try await $0.remove(name) }
-    }
+    func run() async throws { try await user.send("REMOVE", saying: "is removed") }
 }
 
 struct UsersList: AsyncParsableCommand {
@@ -321,7 +290,7 @@ struct UsersList: AsyncParsableCommand {
         abstract: "Lists the users and their roles."
     )
 
-    @OptionGroup var options: UserOptions
+    @OptionGroup var options: ClusterWideOptions
 
     func run() async throws {
         let users = try await Users(of: options.cluster.connect()).list()

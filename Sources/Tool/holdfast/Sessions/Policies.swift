@@ -1,7 +1,6 @@
 // Implements `holdfast policy`: rules for sessions in the whole cluster.
 
 import ArgumentParser
-import Bytes
 import Commands
 import HoldfastAdmin
 import HoldfastClient
@@ -88,13 +87,10 @@ struct PolicyExplain: AsyncParsableCommand {
         try await options.run { client in
             let all = try await client.policies.list().map(\.policy)
             let found = all.first { $0.name.utf8.elementsEqual(name.utf8) }
-            guard let policy = found ?? (name == "default" ? Policy(name: name) : nil)
-            else {
+            guard let policy = found ?? (name == "default" ? Policy(name: name) : nil) else {
                 throw CommandFailure("no policy '\(name)'; see 'holdfast policy list'")
             }
-            printOutput(
-                options.json ? [policy.report.json.encoded] : policy.explanation(among: all)
-            )
+            options.show(policy.report.json, or: policy.explanation(among: all))
         }
     }
 }
@@ -107,20 +103,15 @@ struct PolicyEnd: AsyncParsableCommand {
     )
 
     @OptionGroup var options: ClusterWideOptions
+    @OptionGroup var ending: EndingOptions
 
     @Argument(help: "The policy's name.")
     var name: String
 
-    @Option(help: "The reason, for lists and events.")
-    var reason: String?
-
-    @Option(help: "The person or program that ends them.")
-    var by: String?
-
     func run() async throws {
         try await options.run { client in
-            try await client.policies.endSessions(of: name, reason: reason, by: by)
-            options.show(Report([("ended", .text("all sessions of \(name)"))]))
+            try await client.policies.endSessions(of: name, reason: ending.reason, by: ending.by)
+            options.show(["ended": .text("all sessions of \(name)")])
         }
     }
 }

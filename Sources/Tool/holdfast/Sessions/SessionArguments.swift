@@ -12,6 +12,42 @@ func readSecret(_ argument: String, named name: String = "id") -> String {
     return readLine(strippingNewline: true) ?? ""
 }
 
+/// The options of the commands on one session.
+struct OneSession: ParsableArguments {
+    @OptionGroup var options: SessionOptionsGroup
+
+    @Argument(help: "The session's id, or -.")
+    var id: TokenArgument
+
+    /// Prints the report that `body` returns.
+    func report(_ body: (Sessions, SessionToken) async throws -> Report) async throws {
+        let token = try id.token()
+        try await options.run { options.show(try await body($0.sessions, token)) }
+    }
+}
+
+/// The options of the commands on all sessions of a subject.
+struct OneSubject: ParsableArguments {
+    @OptionGroup var options: SessionOptionsGroup
+
+    @Argument(help: "The subject.")
+    var name: String
+
+    /// Prints the number that `body` returns.
+    func count(_ label: String, _ body: (Sessions) async throws -> Int) async throws {
+        try await options.run { options.show([label: .number(Int64(try await body($0.sessions)))]) }
+    }
+}
+
+/// Options of commands that end sessions.
+struct EndingOptions: ParsableArguments {
+    @Option(help: "The reason, for lists and events.")
+    var reason: String?
+
+    @Option(help: "The person or program that ends the sessions.")
+    var by: String?
+}
+
 /// Options of commands that create an id.
 struct NewIDOptions: ParsableArguments {
     @Flag(

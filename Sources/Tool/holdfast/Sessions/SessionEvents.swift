@@ -4,14 +4,11 @@
 
 import ArgumentParser
 import Bytes
-import ClusterConfig
-import ClusterStatus
 import Glibc
 import HoldfastAdmin
 import HoldfastClient
 import LogStore
 import NodeBasics
-import Sealing
 import TextFiles
 
 struct SessionEventsCommand: AsyncParsableCommand {
@@ -72,8 +69,8 @@ struct SessionEventsCommand: AsyncParsableCommand {
             }
             try write(page.events.map { $0.report.json.encoded + "\n" }.joined())
             guard wasOutputDeleted || !isOutputDeleted else {
-                throw CommandFailure(
-                    .disk("the file of the output was deleted; start again with a new one")
+                throw FatalReason.disk(
+                    "the file of the output was deleted; start again with a new one"
                 )
             }
             if page.cursor != position { try save(page.cursor) }
@@ -104,7 +101,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         } catch {
             // A reader that closes the pipe, such as `head`, is not an error.
             if isOutputClosed() { throw ExitCode.success }
-            throw CommandFailure(.disk("\(error)"))
+            throw FatalReason.disk("\(error)")
         }
     }
 
@@ -114,7 +111,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
             let text = try FileText.read(cursor, bytesMax: 1024 * 1024)
             return EventCursor(rawValue: text.trimmedLines.first { !$0.isEmpty } ?? "")
         } catch {
-            throw CommandFailure(.disk("\(cursor) cannot be read: \(error.reason)"))
+            throw FatalReason.disk("\(cursor) cannot be read: \(error.reason)")
         }
     }
 
@@ -123,7 +120,7 @@ struct SessionEventsCommand: AsyncParsableCommand {
         do {
             try DurableFile.replace(cursor, with: Array((position.rawValue + "\n").utf8))
         } catch {
-            throw CommandFailure(.disk("\(error)"))
+            throw FatalReason.disk("\(error)")
         }
     }
 }

@@ -17,27 +17,32 @@ struct NameAndValue: ExpressibleByArgument {
     }
 }
 
+extension SessionFields {
+    fileprivate init(arguments: [NameAndValue]) {
+        self.init()
+        for field in arguments { self[field.name] = Array(field.value.utf8) }
+    }
+}
+
 struct SessionGet: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
         abstract: "Prints the fields of a session."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The session's id, or -.")
-    var id: TokenArgument
+    @OptionGroup var session: OneSession
 
     @Argument(help: "The fields to print; default: all.")
     var names: [String] = []
 
     func run() async throws {
-        let token = try id.token()
-        try await options.run { client in
-            let selection = names.isEmpty ? nil : names
-            let fields = try await client.sessions.exactFields(of: token, named: selection)
-            guard let fields else { throw reportInvalid("not valid", options) }
-            options.show(Report(fields: fields))
+        try await session.report { sessions, token in
+            let fields = try await sessions.exactFields(
+                of: token,
+                named: names.isEmpty ? nil : names
+            )
+            guard let fields else { throw InvalidSession("not valid") }
+            return Report(fields: fields)
         }
     }
 }
@@ -48,10 +53,7 @@ struct SessionSet: AsyncParsableCommand {
         abstract: "Sets fields of a session and keeps the others."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The session's id, or -.")
-    var id: TokenArgument
+    @OptionGroup var session: OneSession
 
     @Argument(help: "NAME=VALUE ...")
     var fields: [NameAndValue]
@@ -60,13 +62,11 @@ struct SessionSet: AsyncParsableCommand {
     var ifVersion: Int64?
 
     func run() async throws {
-        let token = try id.token()
-        var values = SessionFields()
-        for field in fields { values[field.name] = Array(field.value.utf8) }
-        try await options.run { client in
-            let version = try await client.sessions.set(values, in: token, ifVersion: ifVersion)
-            guard let version else { throw reportInvalid("not valid", options) }
-            options.show(Report([("version", .number(version))]))
+        try await session.report { sessions, token in
+            let values = SessionFields(arguments: fields)
+            let version = try await sessions.set(values, in: token, ifVersion: ifVersion)
+            guard let version else { throw InvalidSession("not valid") }
+            return ["version": .number(version)]
         }
     }
 }
@@ -77,21 +77,16 @@ struct SessionUnset: AsyncParsableCommand {
         abstract: "Removes fields of a session."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The session's id, or -.")
-    var id: TokenArgument
+    @OptionGroup var session: OneSession
 
     @Argument(help: "The fields to remove.")
     var names: [String]
 
     func run() async throws {
-        let token = try id.token()
-        try await options.run { client in
-            guard let count = try await client.sessions.unset(names, in: token) else {
-                throw reportInvalid("not valid", options)
-            }
-            options.show(Report([("removed", .number(Int64(count)))]))
+        try await session.report { sessions, token in
+            let count = try await sessions.unset(names, in: token)
+            guard let count else { throw InvalidSession("not valid") }
+            return ["removed": .number(Int64(count))]
         }
     }
 }
@@ -102,21 +97,16 @@ struct SessionTake: AsyncParsableCommand {
         abstract: "Prints a field of a session and removes it. Exit code 1 if there is none."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The session's id, or -.")
-    var id: TokenArgument
+    @OptionGroup var session: OneSession
 
     @Argument(help: "The field's name.")
     var name: String
 
     func run() async throws {
-        let token = try id.token()
-        try await options.run { client in
-            guard let value = try await client.sessions.take(name, from: token) else {
-                throw reportInvalid("no such field, or not valid", options)
-            }
-            options.show(Report(fields: SessionFields([name: value])))
+        try await session.report { sessions, token in
+            let value = try await sessions.take(name, from: token)
+            guard let value else { throw InvalidSession("no such field, or not valid") }
+            return [name: .bytes(value)]
         }
     }
 }
@@ -127,21 +117,14 @@ struct SessionSetAll: AsyncParsableCommand {
         abstract: "Sets fields in all sessions of a subject."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The subject.")
-    var subject: String
+    @OptionGroup var subject: OneSubject
 
     @Argument(help: "NAME=VALUE ...")
     var fields: [NameAndValue]
 
     func run() async throws {
-        var values = SessionFields()
-        for field in fields { values[field.name] = Array(field.value.utf8) }
-        try await options.run { client in
-            let count = try await client.sessions.setAll(values, of: subject)
-            options.show(Report([("sessions", .number(Int64(count)))]))
-        }
+        let values = SessionFields(arguments: fields)
+        try await subject.count("sessions") { try await $0.setAll(values, of: subject.name) }
     }
 }
 
@@ -151,18 +134,12 @@ struct SessionUnsetAll: AsyncParsableCommand {
         abstract: "Removes fields from all sessions of a subject."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The subject.")
-    var subject: String
+    @OptionGroup var subject: OneSubject
 
     @Argument(help: "The fields to remove.")
     var names: [String]
 
     func run() async throws {
-        try await options.run { client in
-            let count = try await client.sessions.unsetAll(names, of: subject)
-            options.show(Report([("sessions", .number(Int64(count)))]))
-        }
+        try await subject.count("sessions") { try await $0.unsetAll(names, of: subject.name) }
     }
 }

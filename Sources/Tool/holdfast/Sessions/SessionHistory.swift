@@ -9,18 +9,15 @@ struct SessionHistory: AsyncParsableCommand {
         abstract: "Prints the events of a subject that the cluster still keeps, newest first."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The subject.")
-    var subject: String
+    @OptionGroup var subject: OneSubject
 
     @Option(help: "Maximum number of events, 1 to 1000.")
     var count = 100
 
     func run() async throws {
-        try await options.run { client in
-            let events = try await client.sessions.history(of: subject, count: count)
-            options.show(events.map(\.report))
+        try await subject.options.run { client in
+            let events = try await client.sessions.history(of: subject.name, count: count)
+            subject.options.show(events.map(\.report))
             guard events.count == count, count >= 100 else { return }
             reportError("there may be older events: raise --count, or use the dashboard")
         }
@@ -37,20 +34,14 @@ struct SessionForget: AsyncParsableCommand {
             """
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The subject.")
-    var subject: String
+    @OptionGroup var subject: OneSubject
 
     @Option(help: "The person or program that erases it.")
     var by: String?
 
     func run() async throws {
-        try await options.run { client in
-            let count = try await client.sessions.forget(subject, by: by)
-            options.show(Report([("ended", .number(Int64(count)))]))
-            guard options.application == nil, !options.json else { return }
-            reportError("note: this erases in one application; operators choose another with --app")
-        }
+        try await subject.count("ended") { try await $0.forget(subject.name, by: by) }
+        guard subject.options.application == nil, !subject.options.json else { return }
+        reportError("note: this erases in one application; operators choose another with --app")
     }
 }

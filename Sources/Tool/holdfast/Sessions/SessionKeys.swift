@@ -5,7 +5,6 @@ import Bytes
 import ClusterStatus
 import HoldfastAdmin
 import HoldfastWire
-import NodeBasics
 
 struct SessionKeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -22,7 +21,6 @@ struct SessionKeysCommand: AsyncParsableCommand {
     )
 }
 
-/// Names rules.
 struct RuleOptions: ParsableArguments {
     @Argument(help: "The start of the keys' names, such as 'sess:' (default: that of the preset).")
     var prefix: String?
@@ -79,14 +77,14 @@ struct SessionKeysAdd: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = await options.cluster.connect()
-        let before = await cluster.rules().map(RuleSetting.init)
+        let before = try await cluster.rules().map(RuleSetting.init)
         let rules = rule.rules(remember: remember, exceptSuffix: exceptSuffix).map {
             $0.keeping(before[$0], remember: remember == nil, exceptSuffix: exceptSuffix == nil)
         }
-        let others = Settings(apps: await cluster.listing().apps.map(AppSetting.init))
+        let others = Settings(apps: try await cluster.listing().apps.map(AppSetting.init))
         for rule in rules { try rule.check(replacing: before[rule], in: others) }
-        for rule in rules { await cluster.require(rule.subcommand) }
-        let listed = await cluster.rules()
+        for rule in rules { try await cluster.administer(rule.subcommand) }
+        let listed = try await cluster.rules()
         let added = try rules.map { rule in
             guard let stored = listed.first(where: { RuleSetting($0).title == rule.title }),
                 stored.isComplete
@@ -112,7 +110,7 @@ struct SessionKeysList: AsyncParsableCommand {
 
     func run() async throws {
         let cluster = await options.cluster.connect()
-        let rules = await cluster.rules()
+        let rules = try await cluster.rules()
         if options.json {
             printOutput(json: [
                 "rules": .list(rules.filter { !$0.isBuiltIn }.map(\.report.json)),
@@ -148,7 +146,7 @@ struct SessionKeysRemove: AsyncParsableCommand {
         let cluster = await options.cluster.connect()
         for prefix in rule.rules().map(\.prefix) {
             let words = ["SESSION-KEYS", "REMOVE", prefix, "DB", "\(rule.database)"]
-            guard await cluster.require(words) != .integer(0) else {
+            guard try await cluster.administer(words) != .integer(0) else {
                 throw CommandFailure(
                     "database \(rule.database) has no such rule as '\(prefix)'; see 'holdfast "
                         + "session-keys list'"
@@ -165,15 +163,6 @@ private func table(_ rules: [ReplyFields]) -> [String] {
         "logouts",
     ]
     return columns([names] + rules.map { names.map($0.shown) })
-}
-
-extension KnownCluster {
-    func rules() async -> [ReplyFields] {
-        guard case .array(let rules) = await require(["SESSION-KEYS", "LIST"]) else {
-            fail(.unavailable("the reply is no list of rules: is it holdfastd?"))
-        }
-        return rules.map(ReplyFields.init)
-    }
 }
 
 extension ReplyFields {

@@ -51,11 +51,11 @@ struct SessionRefresh: AsyncParsableCommand {
             )
             switch refresh {
             case .refreshed(let session): output.show(session, options)
-            case .reused: throw reportInvalid("reused", options)
-            case .expired: throw reportInvalid(.expired, options)
-            case .revoked(let revocation): throw reportInvalid(.revoked(revocation), options)
-            case .mismatch(let mismatch): throw reportInvalid(.mismatch(mismatch), options)
-            case .unknown: throw reportInvalid(.unknown, options)
+            case .reused: throw InvalidSession("reused")
+            case .expired: throw InvalidSession(.expired)
+            case .revoked(let revocation): throw InvalidSession(.revoked(revocation))
+            case .mismatch(let mismatch): throw InvalidSession(.mismatch(mismatch))
+            case .unknown: throw InvalidSession(.unknown)
             }
         }
     }

@@ -7,7 +7,7 @@ import HoldfastClient
 import NodeBasics
 
 /// Named values that a command prints as text or JSON.
-struct Report {
+struct Report: ExpressibleByDictionaryLiteral {
     enum Value {
         case text(String)
         case number(Int64)
@@ -25,9 +25,11 @@ struct Report {
         case bytes([UInt8])
     }
 
-    private let rows: [(name: String, value: Value)]
+    fileprivate let rows: [(name: String, value: Value)]
 
     init(_ rows: [(name: String, value: Value)]) { self.rows = rows }
+
+    init(dictionaryLiteral rows: (String, Value)...) { self.rows = rows.map { ($0, $1) } }
 
     init(_ session: Session) {
         var rows = [("id", .text(session.token.rawValue))] + Self.rows(session.state)
@@ -149,32 +151,29 @@ struct Report {
     }
 }
 
-/// Prints that a session is not valid, with its status, and returns the exit code.
-func reportInvalid(_ status: String, _ options: SessionOptionsGroup) -> CommandFailure {
-    options.show(Report([("status", .text(status))]))
-    return CommandFailure.negative
-}
+/// Ends a command with exit code 1, after its report.
+struct InvalidSession: Error {
+    let report: Report
 
-func reportInvalid(_ answer: Validation, _ options: SessionOptionsGroup) -> CommandFailure {
-    switch answer {
-    case .valid: return reportInvalid("valid", options)
-    case .expired: return reportInvalid("expired", options)
-    case .mismatch(let mismatch):
-        options.show(
-            Report([
-                ("status", .text("mismatch")), ("mismatch", .text(Report.names(mismatch.parts))),
-                ("action", .text(mismatch.stepUp == nil ? "refuse" : "step-up")),
-            ])
-        )
-        return CommandFailure.negative
-    case .unknown: return reportInvalid("unknown", options)
-    case .revoked(let revocation):
-        options.show(
-            Report([
-                ("status", .text("revoked")), ("revoked-at", .time(revocation.at)),
-                ("reason", .text(revocation.reason)), ("by", .text(revocation.by)),
-            ])
-        )
-        return CommandFailure.negative
+    init(_ status: String, _ details: Report = [:]) {
+        report = Report([("status", .text(status))] + details.rows)
+    }
+
+    init(_ answer: Validation) {
+        switch answer {
+        case .valid: self.init("valid")
+        case .expired: self.init("expired")
+        case .unknown: self.init("unknown")
+        case .mismatch(let mismatch):
+            let (parts, action) = (
+                Report.names(mismatch.parts), mismatch.stepUp == nil ? "refuse" : "step-up"
+            )
+            self.init("mismatch", ["mismatch": .text(parts), "action": .text(action)])
+        case .revoked(let end):
+            self.init(
+                "revoked",
+                ["revoked-at": .time(end.at), "reason": .text(end.reason), "by": .text(end.by)]
+            )
+        }
     }
 }

@@ -99,8 +99,7 @@ struct SessionCreate: AsyncParsableCommand {
         session.parent = try parent?.token()
         for field in fields { session.fields[field.name] = Array(field.value.utf8) }
         try await options.run { client in
-            let created = try await client.sessions.create(for: subject, session)
-            output.show(created, options)
+            output.show(try await client.sessions.create(for: subject, session), options)
         }
     }
 }
@@ -111,12 +110,9 @@ struct SessionRotate: AsyncParsableCommand {
         abstract: "Gives a session a new id, and prints it."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var session: OneSession
 
     @OptionGroup var output: NewIDOptions
-
-    @Argument(help: "The session's id, or -.")
-    var id: TokenArgument
 
     @Option(help: "How long the old id remains valid.", transform: Seconds.count)
     var grace: Int?
@@ -124,19 +120,18 @@ struct SessionRotate: AsyncParsableCommand {
     @OptionGroup var login: AssuranceOptions
 
     func run() async throws {
-        let token = try id.token()
-        try await options.run { client in
-            let grace = grace.map { Duration.seconds($0) }
+        let token = try session.id.token()
+        try await session.options.run { client in
             switch try await client.sessions.rotate(
                 token,
-                grace: grace,
+                grace: grace.map { .seconds($0) },
                 assurance: login.aal,
                 methods: login.amr
             ) {
-            case .rotated(let session): output.show(session, options)
-            case .expired: throw reportInvalid("expired", options)
-            case .revoked: throw reportInvalid("revoked", options)
-            case .unknown: throw reportInvalid("unknown", options)
+            case .rotated(let new): output.show(new, session.options)
+            case .expired: throw InvalidSession("expired")
+            case .revoked: throw InvalidSession("revoked")
+            case .unknown: throw InvalidSession("unknown")
             }
         }
     }
@@ -149,18 +144,13 @@ struct SessionRevoke: AsyncParsableCommand {
     )
 
     @OptionGroup var options: SessionOptionsGroup
+    @OptionGroup var ending: EndingOptions
 
     @Argument(help: "The session's id, refresh token or handle, or - to read one of them.")
     var name: String
 
     @Option(help: "End it only if it is this subject's.")
     var subject: String?
-
-    @Option(help: "The reason, for lists and events.")
-    var reason: String?
-
-    @Option(help: "The person or program that ends it.")
-    var by: String?
 
     /// Returns the tool's arguments. The handle of a key can begin with a dash, and must not be
     /// taken for an option.
@@ -185,6 +175,7 @@ struct SessionRevoke: AsyncParsableCommand {
         guard let handle = token ?? SessionHandle(rawValue: input) else {
             throw ValidationError("neither a session id, a refresh token nor a handle")
         }
+        let (reason, by) = (ending.reason, ending.by)
         try await options.run { client in
             // Uses only the handle: the secret part of the id need not be sent.
             let isEnded =
@@ -193,7 +184,7 @@ struct SessionRevoke: AsyncParsableCommand {
                 } else {
                     try await client.sessions.revoke(handle, reason: reason, by: by)
                 }
-            options.show(Report([("ended", .number(isEnded ? 1 : 0))]))
+            options.show(["ended": .number(isEnded ? 1 : 0)])
         }
     }
 }
@@ -204,10 +195,8 @@ struct SessionRevokeAll: AsyncParsableCommand {
         abstract: "Permanently ends all sessions of a subject, except one if --except is given."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The subject.")
-    var subject: String
+    @OptionGroup var subject: OneSubject
+    @OptionGroup var ending: EndingOptions
 
     @Option(
         name: .customLong("where"),
@@ -218,44 +207,28 @@ struct SessionRevokeAll: AsyncParsableCommand {
     @Option(parsing: .unconditional, help: "The handle of a session to keep.")
     var except: String?
 
-    @Option(help: "The reason, for lists and events.")
-    var reason: String?
-
-    @Option(help: "The person or program that ends them.")
-    var by: String?
-
     func run() async throws {
-        var kept: SessionHandle?
-        if let except {
-            guard let handle = SessionHandle(rawValue: except) else {
-                throw ValidationError("--except is not a handle")
-            }
-            kept = handle
+        let kept = except.flatMap(SessionHandle.init(rawValue:))
+        guard kept != nil || except == nil else {
+            throw ValidationError("--except is not a handle")
         }
-        let field = condition?.utf8
-            .split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
-            .map { String(decoding: $0, as: UTF8.self) }
-        guard field?.count ?? 2 == 2 else { throw ValidationError("--where must be FIELD=VALUE") }
-        try await options.run { client in
-            let count: Int
-            if let field {
-                count = try await client.sessions.revokeAll(
-                    of: subject,
-                    where: field[0],
-                    is: field[1],
-                    except: kept,
-                    reason: reason,
-                    by: by
-                )
-            } else {
-                count = try await client.sessions.revokeAll(
-                    of: subject,
-                    except: kept,
-                    reason: reason,
-                    by: by
-                )
+        let field = condition.flatMap(NameAndValue.init)
+        guard field != nil || condition == nil else {
+            throw ValidationError("--where must be FIELD=VALUE")
+        }
+        let (name, reason, by) = (subject.name, ending.reason, ending.by)
+        try await subject.count("ended") { sessions in
+            guard let field else {
+                return try await sessions.revokeAll(of: name, except: kept, reason: reason, by: by)
             }
-            options.show(Report([("ended", .number(Int64(count)))]))
+            return try await sessions.revokeAll(
+                of: name,
+                where: field.name,
+                is: field.value,
+                except: kept,
+                reason: reason,
+                by: by
+            )
         }
     }
 }
@@ -268,10 +241,7 @@ struct SessionValidate: AsyncParsableCommand {
         abstract: "Checks whether an id is valid. Exit code 0 if it is, else 1."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The session's id, or -.")
-    var id: TokenArgument
+    @OptionGroup var session: OneSession
 
     @OptionGroup var origin: OriginOptions
 
@@ -279,20 +249,16 @@ struct SessionValidate: AsyncParsableCommand {
     var noTouch = false
 
     func run() async throws {
-        let token = try id.token()
-        try await options.run { client in
-            let (answer, canRefresh) = try await client.sessions.check(
+        try await session.report { sessions, token in
+            let (answer, canRefresh) = try await sessions.check(
                 token,
                 from: origin.value,
                 touch: !noTouch,
                 fields: .all
             )
-            if canRefresh {
-                options.show(Report([("status", .text("expired")), ("refresh", .number(1))]))
-                throw CommandFailure.negative
-            }
-            guard case .valid(let session) = answer else { throw reportInvalid(answer, options) }
-            options.show(Report(session))
+            guard !canRefresh else { throw InvalidSession("expired", ["refresh": .number(1)]) }
+            guard case .valid(let valid) = answer else { throw InvalidSession(answer) }
+            return Report(valid)
         }
     }
 }
@@ -303,10 +269,7 @@ struct SessionRenew: AsyncParsableCommand {
         abstract: "Restarts a session's idle timeout and, with --ttl, its absolute timeout."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The session's id, or -.")
-    var id: TokenArgument
+    @OptionGroup var session: OneSession
 
     @Option(help: "New idle timeout; 0 for none.", transform: Seconds.count)
     var idle: Int?
@@ -315,18 +278,17 @@ struct SessionRenew: AsyncParsableCommand {
     var ttl: Int?
 
     func run() async throws {
-        let token = try id.token()
-        try await options.run { client in
-            let renewal = try await client.sessions.renew(
+        try await session.report { sessions, token in
+            let renewal = try await sessions.renew(
                 token,
                 idle: idle.map { .seconds($0) },
                 lifetime: ttl.map { .seconds($0) }
             )
             switch renewal {
-            case .renewed(let state): options.show(Report(state))
-            case .expired: throw reportInvalid("expired", options)
-            case .revoked: throw reportInvalid("revoked", options)
-            case .unknown: throw reportInvalid("unknown", options)
+            case .renewed(let state): return Report(state)
+            case .expired: throw InvalidSession("expired")
+            case .revoked: throw InvalidSession("revoked")
+            case .unknown: throw InvalidSession("unknown")
             }
         }
     }
@@ -338,10 +300,7 @@ struct SessionList: AsyncParsableCommand {
         abstract: "Lists a subject's live sessions."
     )
 
-    @OptionGroup var options: SessionOptionsGroup
-
-    @Argument(help: "The subject.")
-    var subject: String
+    @OptionGroup var subject: OneSubject
 
     @Option(help: "Print a page of at most so many, and the cursor of the next page.")
     var count: Int?
@@ -350,17 +309,12 @@ struct SessionList: AsyncParsableCommand {
     var after: String?
 
     func run() async throws {
+        let (name, options) = (subject.name, subject.options)
         try await options.run { client in
             guard count != nil || after != nil else {
-                return options.show(
-                    try await client.sessions.sessions(of: subject).map { Report($0) }
-                )
+                return options.show(try await client.sessions.sessions(of: name).map { Report($0) })
             }
-            let page = try await client.sessions.page(
-                of: subject,
-                after: after,
-                count: count ?? 100
-            )
+            let page = try await client.sessions.page(of: name, after: after, count: count ?? 100)
             options.show(page.sessions.map { Report($0) }, cursor: page.cursor)
         }
     }

@@ -3,7 +3,6 @@
 
 import ArgumentParser
 import Glibc
-import HoldfastAdmin
 import HoldfastClient
 import Logging
 import Sealing
@@ -32,13 +31,13 @@ struct Tour: AsyncParsableCommand {
             }
         } catch let error as HoldfastError {
             throw CommandFailure(error.explanation)
-        } catch let broken as BrokenGuarantee {
-            throw CommandFailure("a guarantee was broken: \(broken.text)")
         }
     }
 }
 
-private struct BrokenGuarantee: Error { var text: String }
+private func broken(_ text: String) -> CommandFailure {
+    CommandFailure("a guarantee was broken: \(text)")
+}
 
 private struct TourSteps {
     let client: HoldfastClient
@@ -56,18 +55,18 @@ private struct TourSteps {
             try await client.sessions.renew(session.token, lifetime: .seconds(86_400))
         }
         guard case .renewed = renewal else {
-            throw BrokenGuarantee(text: "a valid session could not be renewed: \(renewal)")
+            throw broken("a valid session could not be renewed: \(renewal)")
         }
         if let script { try await crash(script, session) }
         let isRevoked = try await step("alice logs out") {
             try await client.sessions.revoke(session.token, reason: "logout")
         }
-        guard isRevoked else { throw BrokenGuarantee(text: "a live session could not be revoked") }
+        guard isRevoked else { throw broken("a live session could not be revoked") }
         let after = try await step("her old id is presented again") {
             try await client.sessions.validate(session.token)
         }
         guard case .revoked = after else {
-            throw BrokenGuarantee(text: "a revoked session was reported as \(after)")
+            throw broken("a revoked session was reported as \(after)")
         }
         printOutput("      revoked, on every node, whatever fails next")
     }
@@ -88,7 +87,7 @@ private struct TourSteps {
     private func requireValid(_ token: SessionToken) async throws {
         let validation = try await client.sessions.validate(token)
         guard case .valid = validation else {
-            throw BrokenGuarantee(text: "a valid session was reported as \(validation)")
+            throw broken("a valid session was reported as \(validation)")
         }
     }
 
@@ -99,10 +98,8 @@ private struct TourSteps {
     ) async throws -> Result {
         let start = ContinuousClock.now
         let result = try await body()
-        let time = (ContinuousClock.now - start) / .milliseconds(1)
-        let number = String(Int(time * 10))
-        let tenths = number.count < 2 ? "0\(number)" : number
-        let text = "\(tenths.dropLast()).\(tenths.suffix(1)) ms"
+        let tenths = Int((ContinuousClock.now - start) / .microseconds(100))
+        let text = "\(tenths / 10).\(tenths % 10) ms"
         printOutput(String(repeating: " ", count: max(0, 12 - text.count)) + text + "  " + title)
         return result
     }
@@ -111,11 +108,11 @@ private struct TourSteps {
     private func shell(_ arguments: [String]) throws -> String {
         let command = arguments.map(\.shellWord).joined(separator: " ")
         guard let pipe = popen(command, "r") else {
-            throw BrokenGuarantee(text: "\(command) could not be run")
+            throw broken("\(command) could not be run")
         }
         var line = [CChar](repeating: 0, count: 256)
         let hasLine = fgets(&line, Int32(line.count), pipe) != nil
-        guard pclose(pipe) == 0 else { throw BrokenGuarantee(text: "\(command) failed") }
+        guard pclose(pipe) == 0 else { throw broken("\(command) failed") }
         let bytes = line.prefix { $0 != 0 && $0 != 0x0a }.map { UInt8(bitPattern: $0) }
         return hasLine ? String(decoding: bytes, as: UTF8.self) : ""
     }
