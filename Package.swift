@@ -100,8 +100,11 @@ let product = """
 let tools = """
     Tests/Tools
     Checkers:
+    RaftInvariants: RaftCore
+    StateInvariants: Bytes Keyspace StateMachine
     Simulation: Bytes Checkers Commands Fitness HoldfastWire Keyspace NodeCore PeerWire ProxyCore \
-        RaftCore Replica Requests Routing StateMachine NIOConcurrencyHelpers NIOCore
+        RaftCore RaftInvariants Replica Requests Routing StateInvariants StateMachine \
+        NIOConcurrencyHelpers NIOCore
     simulate: Simulation ArgumentParser
     check-history: Checkers ArgumentParser
     chaos-client: HoldfastClient Logging
@@ -114,13 +117,13 @@ let tests = """
     TestKit: RaftCore Logging
     TestConditions:
     BytesTests: Bytes TestKit
-    RaftCoreTests: RaftCore TestConditions TestKit
+    RaftCoreTests: RaftCore RaftInvariants TestConditions TestKit
     FitnessTests: Fitness
     PeerWireTests: PeerWire
     HoldfastWireTests: HoldfastWire RaftCore
-    KeyspaceTests: Keyspace TestConditions TestKit
-    StateMachineTests: StateMachine TestConditions TestKit
-    ReplicaTests: Replica TestConditions TestKit
+    KeyspaceTests: Keyspace StateInvariants TestConditions TestKit
+    StateMachineTests: StateInvariants StateMachine TestConditions TestKit
+    ReplicaTests: RaftInvariants Replica StateInvariants TestConditions TestKit
     RoutingTests: Routing TestKit
     CommandsTests: Commands Scripting TestConditions
     RequestsTests: Requests Simulation TestKit

@@ -35,7 +35,7 @@ MORE_IMPORTS = {
 }
 WITHOUT_PLATFORM = {"Commands", "HoldfastWire", "PeerWire", "Secrets"}
 PURE = {"Bytes", "RaftCore", "Fitness", "Keyspace", "StateMachine", "Replica", "Routing", "Requests", "NodeCore", "Checkers",
-        "Simulation"}
+        "RaftInvariants", "StateInvariants", "Simulation"}
 # word -> what to use instead, in pure modules
 PURE_BANNED = {
     r"\bDate\(\)": "the time that the input carries",

@@ -178,7 +178,7 @@ struct PriceTests {
 
     /// Checks a command that is not on keys. Those that a node answers need scripts/prove overload.
     private func other(_ frame: RequestFrame, _ spec: CommandSpec, in group: Group) throws {
-        let price = spec.row.tariff.price(of: frame)
+        let price = spec.tariff.price(of: frame)
         #expect(price.steps <= RequestTariff.stepsMax, "the request is beyond a limit")
         switch try? reader.read(frame, of: spec, in: scope) {
         case .keyed(let keyed):
@@ -209,7 +209,7 @@ struct PriceTests {
         for spec in rows(CommandTable.all) where spec.row.redis == nil {
             for frame in [many, long] {
                 #expect(throws: ErrorReply.self) { try reader.read(frame, of: spec, in: scope) }
-                #expect(spec.row.tariff.price(of: frame).steps > RequestTariff.stepsMax)
+                #expect(spec.tariff.price(of: frame).steps > RequestTariff.stepsMax)
             }
         }
     }

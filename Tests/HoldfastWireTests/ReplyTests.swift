@@ -38,9 +38,6 @@ func written(
             $0.boolean(true)
             $0.boolean(false)
         }
-        both("$3\r\n1.5\r\n$1\r\n3\r\n$4\r\n-inf\r\n", ",1.5\r\n,3\r\n,-inf\r\n") {
-            for number in [1.5, 3, -Double.infinity] { $0.double(number) }
-        }
     }
 
     @Test func `numbers of every length`() {
@@ -95,15 +92,6 @@ func written(
         #expect(written(.two, write) == "*2\r\n*6\r\n*4\r\n*5\r\n")
         #expect(written(.three, write) == "*2\r\n%3\r\n~4\r\n>5\r\n")
     }
-
-    @Test func `values of the other kinds`() {
-        let verbatim = RESPValue.verbatim(format: "txt", Array("hi".utf8))
-        #expect(written(.three) { $0.value(verbatim) } == "=6\r\ntxt:hi\r\n")
-        #expect(written(.two) { $0.value(verbatim) } == "$2\r\nhi\r\n")
-        #expect(written(.three) { $0.value(.verbatim(format: "text", [65])) } == "$1\r\nA\r\n")
-        #expect(written(.three) { $0.value(.bigNumber("-12")) } == "(-12\r\n")
-        #expect(written(.two) { $0.value(.bigNumber("12")) } == "$2\r\n12\r\n")
-    }
 }
 
 @Suite struct ReplyParserTests {
@@ -111,10 +99,6 @@ func written(
     static func inRESP2(_ value: RESPValue) -> RESPValue {
         switch value {
         case .boolean(let flag): .integer(flag ? 1 : 0)
-        case .double(let number):
-            .bulk(ArraySlice(written(.two) { $0.double(number) }.utf8.dropFirst(4).dropLast(2)))
-        case .bigNumber(let digits): .bulk(ArraySlice(digits.utf8))
-        case .verbatim(_, let bytes): .bulk(bytes[...])
         case .array(let all), .set(let all), .push(let all): .array(all.map(inRESP2))
         case .map(let pairs): .array(pairs.flatMap { [inRESP2($0.key), inRESP2($0.value)] })
         default: value
@@ -129,19 +113,16 @@ func written(
                 anyValue(&chance, depth: depth - 1, isOutermost: false)
             }
         }
-        switch chance.below(depth > 0 ? 13 : 9) {
+        switch chance.below(depth > 0 ? 10 : 6) {
         case 0: return .status(["OK", "", "QUEUED"][chance.below(3)])
         case 1: return .error("ERR \(chance.below(100))")
         case 2: return .integer(Int64(bitPattern: chance.next()) >> chance.below(64))
         case 3: return .null
         case 4: return .boolean(chance.below(2) == 0)
-        case 5: return .double([0.5, -3.25, 1e8, .infinity, -.infinity, 0.1][chance.below(6)])
-        case 6: return .bigNumber("-123456789012345678901234567890")
-        case 7: return .verbatim(format: "mkd", chance.bytes(chance.below(5)))
-        case 8: return .bulk(chance.bytes(chance.below(20))[...])
-        case 9: return .array(some(&chance))
-        case 10: return .set(some(&chance))
-        case 11: return isOutermost ? .push(some(&chance)) : .array(some(&chance))
+        case 5: return .bulk(chance.bytes(chance.below(20))[...])
+        case 6: return .array(some(&chance))
+        case 7: return .set(some(&chance))
+        case 8: return isOutermost ? .push(some(&chance)) : .array(some(&chance))
         default:
             return .map(zip(some(&chance), some(&chance)).map { RESPPair(key: $0, value: $1) })
         }
@@ -182,13 +163,10 @@ func written(
         #expect(replies(of: stream) == ParsedReplies(values: wanted))
     }
 
-    @Test func `NaN is parsed and written`() throws {
-        guard case .double(let number)? = replies(of: ",nan\r\n").values.first else {
-            Issue.record("no number")
-            return
-        }
-        #expect(number.isNaN)
-        #expect(written(.three) { $0.double(number) } == ",nan\r\n")
+    @Test func `the types that no node sends are read as strings`() {
+        let wanted = ["-1.5", "nan", "-12", "hi"].map(RESPValue.text)
+        let stream = ",-1.5\r\n,nan\r\n(-12\r\n=6\r\ntxt:hi\r\n"
+        #expect(replies(of: stream) == ParsedReplies(values: wanted))
     }
 
     @Test(arguments: [
@@ -196,7 +174,7 @@ func written(
         (":\r\n", .badLine),
         (":+1\r\n", .badLine), ("+a\nb\r\n", .badLine), (":1\rx", .badLine), ("#y\r\n", .badLine),
         ("_x\r\n", .badLine),
-        (",0x10\r\n", .badLine), (",\r\n", .badLine), ("(1.5\r\n", .badLine), ("(-\r\n", .badLine),
+        (",1\n2\r\n", .badLine), ("(1\n2\r\n", .badLine),
         ("$x\r\n", .badLength), ("$-2\r\n", .badLength), ("=-1\r\n", .badLength),
         ("%-1\r\n", .badLength), ("*?\r\n", .badLength), ("$?\r\n", .badLength),
         ("$1\r\nabc", .badLine), ("=3\r\ntxt\r\n", .badLine), ("=4\r\ntxta\r\n", .badLine),

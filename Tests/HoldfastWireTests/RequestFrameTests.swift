@@ -52,17 +52,14 @@ import Testing
         ] { #expect(!text.contains("hush") && !text.contains("68757368")) }
     }
 
-    @Test func `the three encoders agree`() {
+    @Test func `the two encoders agree`() {
         let words = ["SET", "", "a\r\nb"]
         var bytes = ByteBuffer()
         var strings = ByteBuffer()
-        var buffers = ByteBuffer()
         RequestEncoder.encode(words.map { Array($0.utf8) }, into: &bytes)
         RequestEncoder.encode(words, into: &strings)
-        RequestEncoder.encode(words.map { ByteBuffer(string: $0) }, into: &buffers)
         #expect(String(buffer: bytes) == "*3\r\n$3\r\nSET\r\n$0\r\n\r\n$4\r\na\r\nb\r\n")
         #expect(strings == bytes)
-        #expect(buffers == bytes)
     }
 }
 

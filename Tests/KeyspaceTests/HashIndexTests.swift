@@ -1,6 +1,7 @@
 // Compares the index with a plain dictionary, and checks the guarantee of SCAN: an entry that
 // exists during the whole scan is returned exactly once, whatever is added or removed meanwhile.
 
+import StateInvariants
 import TestKit
 import Testing
 

@@ -1,5 +1,6 @@
 import Bytes
 import HoldfastWire
+import StateInvariants
 import Testing
 
 @testable import Keyspace

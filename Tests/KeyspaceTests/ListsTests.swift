@@ -1,5 +1,6 @@
 // Tests what scripts/prove compare cannot: the limits of lists, and their stored form.
 
+import StateInvariants
 import TestKit
 import Testing
 

@@ -1,4 +1,5 @@
 import HoldfastWire
+import StateInvariants
 import TestKit
 import Testing
 

@@ -3,8 +3,9 @@
 import Bytes
 import Fitness
 import NIOCore
-import PeerWire
 import RaftCore
+
+@testable import PeerWire
 
 let cluster = ClusterID(high: 0x0123_4567_89ab_cdef, low: 42)
 let stranger = ClusterID(high: 1, low: 2)

@@ -2,6 +2,7 @@
 // reject.
 
 import RaftCore
+import RaftInvariants
 import Testing
 
 @Suite("The checks of the core detect violations")

@@ -4,6 +4,7 @@
 // of figure 3 of the Raft paper. The same seed produces the same run.
 
 import RaftCore
+import RaftInvariants
 import TestKit
 import Testing
 
@@ -127,7 +128,7 @@ struct Cluster {
         }
     }
 
-    private static func end(of chunk: ReceivedChunk) -> UInt64 {
+    private static func end(of chunk: SnapshotChunk) -> UInt64 {
         chunk.offset + UInt64(chunk.bytes.count)
     }
 

@@ -2,6 +2,7 @@
 // or an acknowledgement that the rules forbid, and the group must continue.
 
 import RaftCore
+import RaftInvariants
 import TestKit
 import Testing
 

@@ -3,6 +3,7 @@
 // itself.
 
 import RaftCore
+import RaftInvariants
 import TestKit
 import Testing
 

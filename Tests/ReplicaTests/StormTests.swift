@@ -5,6 +5,7 @@
 import Keyspace
 import RaftCore
 import Replica
+import StateInvariants
 import StateMachine
 import TestConditions
 import TestKit

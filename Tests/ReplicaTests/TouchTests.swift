@@ -4,9 +4,10 @@
 import Keyspace
 import RaftCore
 import Replica
-import StateMachine
 import TestConditions
 import Testing
+
+@testable import StateMachine
 
 @Suite
 struct TouchTests {

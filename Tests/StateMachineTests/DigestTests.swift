@@ -2,6 +2,7 @@
 // ones. Two states are equal if they have the same records with the same deadlines, the same clock
 // and the same counters.
 
+import StateInvariants
 import TestKit
 import Testing
 

@@ -26,12 +26,11 @@ struct EventTests {
         create.ip = bytes("192.0.2.7")
         apply(.create(create), at: 0)
         // Moves no deadline by a minute, so it causes no event.
-        let again = RenewSession(handle: handle(1), digest: digest(1), idle: nil, lifetime: nil)
+        let again = RenewSession(id: HashedID(handle(1), digest(1)), idle: nil, lifetime: nil)
         apply(
             .renew(
                 RenewSession(
-                    handle: handle(1),
-                    digest: digest(1),
+                    id: HashedID(handle(1), digest(1)),
                     idle: nil,
                     lifetime: Milliseconds(100_000)
                 )

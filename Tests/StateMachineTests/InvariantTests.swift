@@ -1,5 +1,6 @@
 // Tests `checkInvariants`: for each violation that it can report, plants the fault that causes it.
 
+import StateInvariants
 import Testing
 
 @testable import Keyspace

@@ -4,6 +4,7 @@
 
 import Bytes
 import HoldfastWire
+import StateInvariants
 import TestConditions
 import TestKit
 import Testing
@@ -98,14 +99,14 @@ private struct Histories {
         switch command {
         case .create(let create): check(create.handle)
         case .touch(let handles): for handle in handles { check(handle) }
-        case .renew(let renew): check(renew.handle)
+        case .renew(let renew): check(renew.id.handle)
         case .revoke(let revoke): check(revoke.handle)
         case .revokeAll(let all): check(subject: all.subject)
-        case .setFields(let set): check(set.handle)
-        case .unsetFields(let unset): check(unset.handle)
-        case .takeField(let take): check(take.handle)
-        case .lock(let lock): check(lock.handle)
-        case .unlock(let unlock): check(unlock.handle)
+        case .setFields(let set): check(set.id.handle)
+        case .unsetFields(let unset): check(unset.id.handle)
+        case .takeField(let take): check(take.id.handle)
+        case .lock(let lock): check(lock.id.handle)
+        case .unlock(let unlock): check(unlock.id.handle)
         case .rotate(let rotate):
             check(rotate.handle)
             check(rotate.successor)
@@ -114,8 +115,8 @@ private struct Histories {
                 for at in call.keyPositions { check(call[at]) }
             }
         case .misuse(let misuses): for misuse in misuses { check(misuse.handle) }
-        case .challenge(let request): check(request.handle)
-        case .prove(let proof): check(proof.handle)
+        case .challenge(let request): check(request.id.handle)
+        case .prove(let proof): check(proof.id.handle)
         case .setPolicy, .endPolicy: for number in 0..<source.names { check(handle(number)) }
         case .time, .attest, .raiseLevel, .user, .audited, .report, .forwarded, .limited,
             .applications, .endApplication, .patch:

@@ -1,6 +1,7 @@
 // Policies, which override requests and also apply to existing sessions.
 
 import Bytes
+import StateInvariants
 import Testing
 
 @testable import Keyspace
@@ -87,8 +88,7 @@ struct PolicyTests {
         _ = machine.apply(.create(StateMachineTests.login(1, "alice")))
         machine.at(900_000)
         let renew = RenewSession(
-            handle: handle(1),
-            digest: digest(1),
+            id: HashedID(handle(1), digest(1)),
             idle: .zero,
             lifetime: .seconds(1_000)
         )

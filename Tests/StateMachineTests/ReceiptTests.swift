@@ -60,7 +60,7 @@ struct ReceiptTests {
         _ = machine.apply(.call(try #require(Call([bytes("SET"), large, [1]]))))
         let commands: [Command] = [
             .call(try #require(Call([bytes("GETDEL"), large]))), .create(create),
-            .takeField(TakeField(handle: handle, digest: digest, name: [1])),
+            .takeField(TakeField(id: HashedID(handle, digest), name: [1])),
         ]
         for (number, command) in commands.enumerated() {
             let id = ForwardID(sender: 1, number: UInt64(number), oldest: 0, lane: 0)

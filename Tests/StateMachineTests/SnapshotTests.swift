@@ -2,6 +2,7 @@
 // next snapshot), even if it was encoded between two steps of unfinished work.
 
 import Bytes
+import StateInvariants
 import TestKit
 import Testing
 

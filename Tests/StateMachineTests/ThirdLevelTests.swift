@@ -47,8 +47,7 @@ struct ThirdLevelTests {
         _ = machine.apply(
             .renew(
                 RenewSession(
-                    handle: handle(2),
-                    digest: digest(2),
+                    id: HashedID(handle(2), digest(2)),
                     idle: .zero,
                     lifetime: .seconds(20_000)
                 )
@@ -76,18 +75,18 @@ struct ThirdLevelTests {
         for create in [guest, user] { _ = machine.apply(.create(create)) }
         _ = machine.apply(.rotate(rotation(of: 0, to: 1, grace: .seconds(30))))
         let handOver = Command.handOver(
-            HandOver(handle: handle(0), digest: digest(0), login: handle(5))
+            HandOver(id: HashedID(handle(0), digest(0)), login: handle(5))
         )
         for _ in 0..<2 { #expect(machine.apply(handOver) == .handedOver(guest.fields)) }
         #expect(machine.status(1) == .revoked)
         #expect(
             machine.apply(
-                .handOver(HandOver(handle: handle(1), digest: digest(1), login: handle(6)))
+                .handOver(HandOver(id: HashedID(handle(1), digest(1)), login: handle(6)))
             ) == .ended(.revoked)
         )
         #expect(
             machine.apply(
-                .handOver(HandOver(handle: handle(1), digest: digest(9), login: handle(5)))
+                .handOver(HandOver(id: HashedID(handle(1), digest(9)), login: handle(5)))
             ) == .sessionNotFound
         )
         let adopt = Command.adopt(AdoptFields(handle: handle(5), fields: guest.fields))
@@ -96,7 +95,7 @@ struct ThirdLevelTests {
                 && machine.session(handle(5))?.fields == user.fields + [cart]
         )
         _ = machine.apply(
-            .unsetFields(UnsetFields(handle: handle(5), digest: digest(5), names: [cart.name]))
+            .unsetFields(UnsetFields(id: HashedID(handle(5), digest(5)), names: [cart.name]))
         )
         #expect(machine.apply(adopt) == .ok && machine.session(handle(5))?.fields == user.fields)
         machine.at(600_000)
@@ -126,7 +125,7 @@ struct ThirdLevelTests {
         #expect(machine.apply(.changeSubject(change)) == .integer(2))
         #expect((0...2).map { machine.session(handle($0))?.fields } == [[cart], [cart], []])
         _ = machine.apply(
-            .unsetFields(UnsetFields(handle: handle(0), digest: digest(0), names: [cart.name]))
+            .unsetFields(UnsetFields(id: HashedID(handle(0), digest(0)), names: [cart.name]))
         )
         _ = machine.apply(.create(login(3, "alice")))
         #expect(machine.apply(.changeSubject(change)) == .integer(3))

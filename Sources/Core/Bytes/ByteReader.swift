@@ -27,7 +27,6 @@ package struct ByteReader: Sendable {
         self.init(content)
     }
 
-    /// The number of unread bytes.
     @inline(__always)
     package var remaining: Int { bytes.endIndex - position }
 
@@ -120,7 +119,6 @@ package struct ByteReader: Sendable {
         }
     }
 
-    /// Reads all remaining bytes.
     package mutating func readRest() -> ArraySlice<UInt8> {
         defer { position = bytes.endIndex }
         return bytes[position..<bytes.endIndex]

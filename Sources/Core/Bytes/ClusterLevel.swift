@@ -5,7 +5,6 @@
 // Levels below the floor are replayed, but never served. Only the state machine knows their rules
 // (`Keyspace/ReplayRules.swift`).
 
-/// A cluster's level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: UInt8
 

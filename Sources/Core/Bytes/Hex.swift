@@ -31,6 +31,10 @@ package enum Hex {
     }
 
     /// Returns the digit for a value below 16.
+    package static func value(ofAnyCase digit: UInt8) -> UInt8? {
+        value(UInt8(ascii: "A")...UInt8(ascii: "F") ~= digit ? digit | 0x20 : digit)
+    }
+
     private static func digit(_ value: UInt8) -> UInt8 {
         value < 10 ? UInt8(ascii: "0") + value : UInt8(ascii: "a") + value - 10
     }

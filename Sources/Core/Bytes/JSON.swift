@@ -80,14 +80,7 @@ package enum JSON: Sendable, ExpressibleByDictionaryLiteral, ExpressibleByArrayL
                 continue
             }
             // A value can consist of such characters, so none of them makes a string.
-            UTF16.encode(scalar) { unit in
-                quoted.append(backslash)
-                quoted.append(UInt8(ascii: "u"))
-                for shift in stride(from: 12, through: 0, by: -4) {
-                    let digit = UInt8(unit >> shift & 15)
-                    quoted.append(digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10))
-                }
-            }
+            UTF16.encode(scalar) { quoted += "\\u\($0.hexadecimal)".utf8 }
         }
         quoted.append(UInt8(ascii: "\""))
         return String(decoding: quoted, as: UTF8.self)

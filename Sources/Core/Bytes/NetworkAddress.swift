@@ -93,13 +93,7 @@ package struct NetworkAddress: Hashable, Sendable {
         guard 1...4 ~= text.count else { return nil }
         var group: UInt16 = 0
         for byte in text {
-            let digit: UInt8
-            switch byte {
-            case 0x30...0x39: digit = byte - 0x30
-            case 0x41...0x46: digit = byte - 0x41 + 10
-            case 0x61...0x66: digit = byte - 0x61 + 10
-            default: return nil
-            }
+            guard let digit = Hex.value(ofAnyCase: byte) else { return nil }
             group = group << 4 | UInt16(digit)
         }
         return group

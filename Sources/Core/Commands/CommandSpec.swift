@@ -74,8 +74,9 @@ package struct CommandRow: Sendable {
     package let syntax: CommandSyntax
     package let summary: String
     package let access: Access
-    package let scope: CommandScope
-    package let tariff: RequestTariff
+    /// A subcommand that gives no scope, or no tariff, has that of its parent.
+    var scope: CommandScope?
+    var tariff: RequestTariff?
     /// The flags that COMMAND INFO reports. As in Redis, `write` means that the command may modify
     /// data, and `denyoom` that it may use more memory. `noauth` (in Redis, `no_auth`) means that
     /// it needs no login.
@@ -91,8 +92,8 @@ package struct CommandRow: Sendable {
         _ syntax: String,
         _ summary: String,
         _ access: Access,
-        _ scope: CommandScope,
-        _ tariff: RequestTariff,
+        scope: CommandScope? = nil,
+        tariff: RequestTariff? = nil,
         _ parser: Parser? = nil,
         flags: String = "",
         absent: RESPValue? = nil
@@ -109,8 +110,8 @@ package struct CommandRow: Sendable {
         _ syntax: String,
         _ summary: String,
         _ access: Access,
-        _ scope: CommandScope,
-        _ tariff: RequestTariff,
+        scope: CommandScope? = nil,
+        tariff: RequestTariff? = nil,
         local: LocalCommand,
         flags: String = ""
     ) {
@@ -118,8 +119,8 @@ package struct CommandRow: Sendable {
             syntax,
             summary,
             access,
-            scope,
-            tariff,
+            scope: scope,
+            tariff: tariff,
             { _ in { _ in .local(local) } },
             flags: flags
         )
@@ -134,8 +135,8 @@ package struct CommandRow: Sendable {
             command.syntax.text,
             command.summary,
             .app,
-            .database,
-            .commands,
+            scope: .database,
+            tariff: .commands,
             flags: flags.joined(separator: " ")
         )
         redis = command
@@ -164,6 +165,7 @@ package final class CommandSpec: Sendable {
     package let handling: RedisCommand.Handling
     package let access: Access
     package let scope: CommandScope
+    package let tariff: RequestTariff
 
     /// The last word of the name, in lower case.
     package var name: String { row.syntax.path[row.syntax.path.count - 1] }
@@ -172,7 +174,10 @@ package final class CommandSpec: Sendable {
         (self.row, self.group, self.number, self.subcommands) = (row, group, number, subcommands)
         usesKeys = row.traits.contains(.usesKeys)
         handling = row.redis?.handling ?? (row.traits.contains(.looksUpSession) ? .lookup : .plain)
-        (access, scope) = (row.access, row.scope)
+        guard let scope = row.scope, let tariff = row.tariff else {
+            preconditionFailure("a command without a parent needs a scope and a tariff")
+        }
+        (access, self.scope, self.tariff) = (row.access, scope, tariff)
         subcommandIndex = CommandIndex(subcommands.map(\.name))
     }
 
@@ -185,12 +190,10 @@ package final class CommandSpec: Sendable {
         }
         lines += ["HELP", "    Print this help."]
         let reply = RESPValue.array(lines.map(RESPValue.status))
+        var help = CommandRow("\(path) HELP", "", .user, local: .reply(reply))
+        (help.scope, help.tariff) = (.connection, .report)
         // HELP has no row in the table, so the statistics count it as its parent command.
-        return CommandSpec(
-            CommandRow("\(path) HELP", "", .user, .connection, .report, local: .reply(reply)),
-            group: group,
-            number: number
-        )
+        return CommandSpec(help, group: group, number: number)
     }
 
     /// The subcommands, at any depth, that a request can end with.

@@ -21,8 +21,8 @@ package enum CommandTable {
                 "SESSION subcommand key [argument...]",
                 "Creates, validates, changes and ends sessions.",
                 .app,
-                .sessions,
-                .session,
+                scope: .sessions,
+                tariff: .session,
                 flags: "write denyoom"
             )
         ]
@@ -38,56 +38,49 @@ package enum CommandTable {
                 "HOLDFAST subcommand argument...",
                 "Administers the cluster.",
                 .admin,
-                .cluster,
-                .report,
+                scope: .cluster,
+                tariff: .report,
                 flags: "admin stale"
             ),
             CommandRow(
                 "HOLDFAST NONCE",
                 "Returns the nonce for a login with the cluster's keys.",
                 .anyone,
-                .connection,
-                .arguments,
+                scope: .connection,
+                tariff: .arguments,
                 local: .nonce
             ),
             CommandRow(
                 "HOLDFAST PULSE",
                 "Returns the members, and whether a proxy should use this node.",
                 .anyone,
-                .connection,
-                .report,
+                scope: .connection,
                 local: .pulse
             ),
             CommandRow(
                 "HOLDFAST FROM number",
                 "Names the node that forwards on this connection.",
                 .node,
-                .connection,
-                .arguments,
+                scope: .connection,
+                tariff: .arguments,
                 RequestReader.forwardingNode
             ),
             CommandRow(
                 "HOLDFAST REPORT",
                 "Returns this node's settings, metrics and recent warnings, without secrets.",
                 .monitor,
-                .cluster,
-                .report,
                 local: .report
             ),
             CommandRow(
                 "HOLDFAST STOPPING",
                 "Makes this node report for 20 seconds that it stops, so that no other one does.",
                 .admin,
-                .cluster,
-                .report,
                 local: .announceStop(true)
             ),
             CommandRow(
                 "HOLDFAST STAYING",
                 "Withdraws HOLDFAST STOPPING.",
                 .admin,
-                .cluster,
-                .report,
                 local: .announceStop(false)
             ),
         ]
@@ -120,16 +113,12 @@ package enum CommandTable {
         return row
     }
 
-    /// Creates the commands whose names continue `path`.
-    static func specs(below path: [String] = []) -> [CommandSpec] {
-        children[path[...], default: []].map { number in
-            let (group, row) = rows[number]
-            return CommandSpec(
-                row,
-                group: group,
-                number: number,
-                subcommands: specs(below: row.syntax.path)
-            )
+    /// Creates the subcommands of `parent`, or else the top-level commands.
+    static func specs(below parent: CommandRow? = nil) -> [CommandSpec] {
+        children[parent?.syntax.path[...] ?? [], default: []].map { number in
+            var (group, row) = rows[number]
+            (row.scope, row.tariff) = (row.scope ?? parent?.scope, row.tariff ?? parent?.tariff)
+            return CommandSpec(row, group: group, number: number, subcommands: specs(below: row))
         }
     }
 }

@@ -5,7 +5,6 @@
 import Keyspace
 import StateMachine
 
-/// Limits of a request.
 package struct RequestBounds: Sendable {
     /// Maximum length of a key. Every key is kept in memory.
     package static let keyBytesMax = 4_096

@@ -14,7 +14,6 @@
 //   - SESSION CREATE, ROTATE and REFRESH: the old and the new ids and tokens, for the reply.
 //   - AUTH and HELLO: the password.
 
-import Bytes
 package import HoldfastWire
 package import Keyspace
 package import StateMachine

@@ -6,7 +6,6 @@
 // It must never: trap on any input, put a session's secret into a state machine command (secrets
 // are hashed or encrypted here), or generate random numbers itself.
 
-import Bytes
 package import HoldfastWire
 import Keyspace
 package import StateMachine
@@ -51,7 +50,6 @@ package final class RequestReader: Sendable {
         (bounds, commands, index) = (other.bounds, other.commands, other.index)
     }
 
-    /// Returns the reader for the requests of an application.
     package func reader(for id: ApplicationID, in table: ApplicationTable) -> RequestReader {
         RequestReader(self, secrets: plainSecrets, readsRepeat: readsRepeat, for: (id, table))
     }
@@ -92,7 +90,7 @@ package final class RequestReader: Sendable {
     ) throws(ErrorReply) -> Operation {
         if let redis = command.row.redis { return try call(redis, frame, in: scope) }
         guard let parser = command.row.parser else { throw .arity(command.name) }
-        try command.row.tariff.check(frame)
+        try command.tariff.check(frame)
         do throws(ErrorReply) {
             let operation = try parser(self)(frame)
             guard command.usesKeys, var call = operation.call, let home = scope.homeSlot else {

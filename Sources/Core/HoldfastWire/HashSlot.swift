@@ -7,10 +7,8 @@ package enum HashSlot {
     /// The number of slots in Redis Cluster.
     package static let count = 16_384
 
-    /// The slot of a key.
     package static func of(_ key: some Collection<UInt8>) -> UInt16 { key.withRawBytes { of($0) } }
 
-    /// The slot of a key.
     package static func of(_ key: UnsafeRawBufferPointer) -> UInt16 {
         slot(ofChecksum: CRC16.update(0, tag(key)))
     }
@@ -27,14 +25,12 @@ package enum HashSlot {
         return UnsafeRawBufferPointer(rebasing: key[(open + 1)..<close])
     }
 
-    /// Returns the group of a slot.
     package static func group(of slot: UInt16, groupCount: Int) -> Int {
         precondition((1...count).contains(groupCount), "every group has a slot")
         precondition(slot < count)
         return Int(slot) * groupCount / count
     }
 
-    /// Returns the slots of a group.
     package static func range(ofGroup group: Int, groupCount: Int) -> ClosedRange<UInt16> {
         precondition((1...count).contains(groupCount), "every group has a slot")
         precondition((0..<groupCount).contains(group))
@@ -55,7 +51,6 @@ extension Collection<UInt8> {
 
 /// CRC-16/XMODEM: polynomial 0x1021, no reflection, starts at 0.
 enum CRC16 {
-    /// Updates the checksum `start` with `bytes`.
     static func update(_ start: UInt16, _ bytes: some Collection<UInt8>) -> UInt16 {
         table.withUnsafeBufferPointer { table in
             bytes.indices.reduce(start) { crc, index in

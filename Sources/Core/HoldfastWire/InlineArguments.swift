@@ -4,6 +4,8 @@
 //
 // One difference: `sdssplitargs` stops at a zero byte. Here a zero byte outside quotes is a blank.
 
+import Bytes
+
 enum InlineArguments {
     /// Returns `nil` if quotes are not balanced, or a closing quote is not followed by a blank.
     static func split(_ line: [UInt8]) -> [[UInt8]]? {
@@ -68,7 +70,8 @@ enum InlineArguments {
     private static func readEscape(_ line: [UInt8], _ index: inout Int) -> UInt8 {
         let byte = line[index]
         if byte == UInt8(ascii: "x"), index + 2 < line.count,
-            let high = hexDigitValue(line[index + 1]), let low = hexDigitValue(line[index + 2])
+            let high = Hex.value(ofAnyCase: line[index + 1]),
+            let low = Hex.value(ofAnyCase: line[index + 2])
         {
             index += 3
             return high << 4 | low
@@ -81,15 +84,6 @@ enum InlineArguments {
         case UInt8(ascii: "b"): 0x08
         case UInt8(ascii: "a"): 0x07
         default: byte
-        }
-    }
-
-    private static func hexDigitValue(_ byte: UInt8) -> UInt8? {
-        switch byte {
-        case 0x30...0x39: byte - 0x30
-        case 0x41...0x46: byte - 0x41 + 10
-        case 0x61...0x66: byte - 0x61 + 10
-        default: nil
         }
     }
 

@@ -1,6 +1,5 @@
 // Limits of requests and replies, with their reasons.
 
-/// Limits of a client's requests.
 package struct RequestLimits: Sendable {
     /// Maximum bytes in one argument. The default fits a value of 1 MiB plus overhead.
     package var argumentBytesMax: Int
@@ -29,7 +28,6 @@ package struct RequestLimits: Sendable {
     }
 }
 
-/// Limits of a server's replies.
 package struct ReplyLimits: Sendable {
     /// Maximum bytes in one string: well above the largest value that a server stores.
     package var stringBytesMax: Int

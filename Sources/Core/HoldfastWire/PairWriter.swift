@@ -1,7 +1,5 @@
 // Lets one function describe a map, which then becomes a value or goes straight into the output.
 
-import NIOCore
-
 /// Takes the pairs of a map, in order.
 @usableFromInline
 package protocol PairSink {

@@ -1,4 +1,4 @@
-// Represents replies as values with the types of RESP3. RESP2 replies use a subset of these types.
+// Represents replies as values with those types of RESP3 that a node sends. RESP2 has fewer.
 
 package import Bytes
 
@@ -19,11 +19,6 @@ package enum RESPValue: Hashable, Sendable {
     /// The null that RESP2 writes as an array, for EXEC. It is parsed as `null`.
     case nullArray
     case boolean(Bool)
-    case double(Double)
-    /// Decimal digits with an optional minus sign.
-    case bigNumber(String)
-    /// Human-readable text, with a three-character format such as `txt` or `mkd`.
-    case verbatim(format: String, [UInt8])
     case array([RESPValue])
     /// The pairs in the order received; a server may repeat a key.
     case map([RESPPair])

@@ -93,7 +93,6 @@ extension ByteBuffer {
         writeRESP(bytesMax: RESPWriter.lineBytesMax) { $0.line(type, number) }
     }
 
-    /// Writes one bulk string.
     mutating func writeRESPBulk(_ bytes: some Collection<UInt8>) {
         writeRESP(bytesMax: RESPWriter.bulkBytesMax(bytes.count)) { $0.bulk(bytes) }
     }

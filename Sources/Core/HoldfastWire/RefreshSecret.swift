@@ -19,7 +19,6 @@ package struct RefreshSecret: Sendable {
     package static let byteCount = secretStart + secretCount + RoutingCharacters.count
 
     package let handle: SessionHandle
-    /// The text form.
     package let ascii: [UInt8]
 
     package var family: [UInt8] { Array(ascii[Self.familyStart..<Self.secretStart - 1]) }

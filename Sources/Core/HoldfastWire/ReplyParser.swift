@@ -72,7 +72,6 @@ package struct ReplyParser: Sendable {
     /// Number of scanned bytes; a test compares it with the bytes fed.
     private(set) var scannedBytes = 0
 
-    /// Creates a parser for a new connection.
     package init(limits: ReplyLimits = ReplyLimits()) { self.limits = limits }
 
     /// Received bytes that are not parsed yet.
@@ -249,13 +248,8 @@ package struct ReplyParser: Sendable {
             let text = input.text(line)
             guard text == "t" || text == "f" else { throw .badLine }
             return .boolean(text == "t")
-        case UInt8(ascii: ","):
-            guard let number = Self.double(input.text(line)) else { throw .badLine }
-            return .double(number)
-        case UInt8(ascii: "("):
-            let text = input.text(line)
-            guard Self.isBigNumber(text) else { throw .badLine }
-            return .bigNumber(text)
+        // No node sends doubles, big numbers or verbatim strings. They are read as in RESP2.
+        case UInt8(ascii: ","), UInt8(ascii: "("): return .text(try text(line))
         default: throw .unknownType(type)
         }
     }
@@ -307,10 +301,8 @@ package struct ReplyParser: Sendable {
         case UInt8(ascii: "!"): value = .error(input.text(0..<length))
         default:
             // A verbatim string starts with a three-character format and a colon, such as `txt:`.
-            guard length >= 4, input.byte(at: 3) == UInt8(ascii: ":"),
-                input.copy(0..<3).allSatisfy({ (0x20...0x7e).contains($0) })
-            else { throw .badLine }
-            value = .verbatim(format: input.text(0..<3), input.copy(4..<length))
+            guard length >= 4, input.byte(at: 3) == UInt8(ascii: ":") else { throw .badLine }
+            value = .bulk(input.copy(4..<length)[...])
         }
         try consumeBytes(length + 2)
         state = .value
@@ -318,31 +310,6 @@ package struct ReplyParser: Sendable {
     }
 
     // MARK: Numbers
-
-    /// Parses a number with digits and exponents, or a special value of RESP3; not the hexadecimal
-    /// form that Swift accepts.
-    private static func double(_ text: String) -> Double? {
-        switch text {
-        case "inf": .infinity
-        case "-inf": -.infinity
-        case "nan", "-nan": .nan
-        default: text.utf8.allSatisfy(isDecimal) ? Double(text) : nil
-        }
-    }
-
-    private static func isDecimal(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "+"), UInt8(ascii: "-"),
-            UInt8(ascii: "."), UInt8(ascii: "e"), UInt8(ascii: "E"):
-            true
-        default: false
-        }
-    }
-
-    private static func isBigNumber(_ text: String) -> Bool {
-        let digits = text.utf8.first == UInt8(ascii: "-") ? text.utf8.dropFirst() : text.utf8[...]
-        return !digits.isEmpty && digits.allSatisfy { (0x30...0x39).contains($0) }
-    }
 }
 
 extension RESPValue {

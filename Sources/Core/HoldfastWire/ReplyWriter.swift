@@ -1,7 +1,7 @@
 // Encodes replies in the protocol version that the client chose. The writer does not track nesting:
 // after opening an aggregate, the caller must write exactly the announced number of elements.
 //
-// CR or LF in a status or an error would break the framing, so in a `String` they become spaces.
+// CR or LF in a status or an error would break the framing, so they become spaces.
 
 package import NIOCore
 
@@ -12,7 +12,6 @@ package struct ReplyWriter: Sendable {
     /// The protocol version of the replies written from now on.
     package var version: RESPVersion
 
-    /// Creates a writer that appends to `buffer`.
     package init(buffer: ByteBuffer, version: RESPVersion) {
         self.buffer = buffer
         self.version = version
@@ -20,27 +19,15 @@ package struct ReplyWriter: Sendable {
 
     // MARK: Scalars
 
-    /// Writes a status that is known at compile time. It must not contain CR or LF.
-    package mutating func status(_ text: StaticString) {
-        buffer.writeInteger(UInt8(ascii: "+"))
-        buffer.writeStaticString(text)
-        buffer.writeLineEnd()
-    }
-
-    /// Writes a status. Literals use the other overload.
-    @_disfavoredOverload
     package mutating func status(_ text: String) { line("+", text) }
 
     /// Writes an error. `text` is an upper-case code, a space and a message.
     package mutating func error(_ text: String) { line("-", text) }
 
-    /// Writes a number.
     package mutating func integer(_ value: Int64) { buffer.writeRESPLine(":", value) }
 
-    /// Writes a byte string.
     package mutating func bulk(_ bytes: ArraySlice<UInt8>) { buffer.writeRESPBulk(bytes) }
 
-    /// Writes a byte string.
     package mutating func bulk(_ bytes: [UInt8]) { buffer.writeRESPBulk(bytes) }
 
     /// Writes a string that is known at compile time.
@@ -50,7 +37,6 @@ package struct ReplyWriter: Sendable {
     @_disfavoredOverload
     package mutating func bulk(_ text: String) { buffer.writeRESPBulk(text.utf8) }
 
-    /// Writes a null.
     package mutating func null() {
         buffer.writeStaticString(version == .three ? "_\r\n" : "$-1\r\n")
     }
@@ -59,14 +45,6 @@ package struct ReplyWriter: Sendable {
     package mutating func boolean(_ value: Bool) {
         guard version == .three else { return integer(value ? 1 : 0) }
         buffer.writeStaticString(value ? "#t\r\n" : "#f\r\n")
-    }
-
-    /// Writes a floating-point number with the fewest digits that preserve it; in RESP2 as a
-    /// string.
-    package mutating func double(_ value: Double) {
-        let text = Self.text(of: value)
-        guard version == .three else { return bulk(text) }
-        line(",", text)
     }
 
     // MARK: Aggregates
@@ -133,9 +111,6 @@ package struct ReplyWriter: Sendable {
         case .null: null()
         case .nullArray: version == .three ? null() : array(-1)
         case .boolean(let flag): boolean(flag)
-        case .double(let number): double(number)
-        case .bigNumber(let digits): version == .three ? line("(", digits) : bulk(digits)
-        case .verbatim(let format, let bytes): verbatim(format, bytes)
         case .array(let elements):
             array(elements.count)
             for element in elements { self.value(element) }
@@ -164,28 +139,8 @@ package struct ReplyWriter: Sendable {
         value(pairs[index].value)
     }
 
-    /// Writes a verbatim string. Falls back to a bulk string in RESP2, or if `format` is not three
-    /// bytes long.
-    private mutating func verbatim(_ format: String, _ bytes: [UInt8]) {
-        guard version == .three, format.utf8.count == 3 else { return bulk(bytes) }
-        buffer.writeRESPLine("=", Int64(bytes.count + 4))
-        buffer.writeString(format)
-        buffer.writeInteger(UInt8(ascii: ":"))
-        buffer.writeBytes(bytes)
-        buffer.writeLineEnd()
-    }
-
     private mutating func line(_ type: Unicode.Scalar, _ text: String) {
         var text = text
         text.withUTF8 { text in buffer.writeRESP(bytesMax: text.count + 3) { $0.line(type, text) } }
-    }
-
-    /// Formats a number as Redis does: whole numbers without a decimal point, and its own names for
-    /// infinity and NaN.
-    private static func text(of value: Double) -> String {
-        guard !value.isNaN else { return "nan" }
-        guard value.isFinite else { return value < 0 ? "-inf" : "inf" }
-        let text = value.description
-        return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
     }
 }

@@ -103,7 +103,6 @@ package struct RequestFrame: Sendable {
         withBytes(index) { target.copyMemory(from: $0) }
     }
 
-    /// Returns the hash slot of an argument.
     package func slot(_ index: Int) -> UInt16 { withBytes(index) { HashSlot.of($0) } }
 
     /// Returns an argument as text; invalid UTF-8 is repaired.

@@ -73,7 +73,6 @@ package struct RequestParser: Sendable {
     /// Bytes examined while searching for line ends. Lets a test check that parsing is linear.
     private(set) var scannedBytes = 0
 
-    /// Creates a parser for a new connection.
     package init(limits: RequestLimits = RequestLimits()) { self.limits = limits }
 
     /// Received bytes that `next()` has not returned yet. Stored, because another module would copy

@@ -69,7 +69,6 @@ extension SessionHandle {
     /// The slot of the handle, of its id, and of its subject.
     package var slot: UInt16 { UInt16(low & UInt64(HashSlot.count - 1)) }
 
-    /// The text form.
     package var ascii: [UInt8] {
         var bytes = [UInt8](repeatElement(0, count: Self.byteCount))
         bytes.withUnsafeMutableBytes(write)
@@ -89,11 +88,9 @@ extension SessionHandle {
         RoutingCharacters.finish(.init(rebasing: text[..<Self.byteCount]), for: slot)
     }
 
-    /// The text form.
     package var text: String { String(decoding: ascii, as: UTF8.self) }
 }
 
 extension SessionHandle: CustomStringConvertible {
-    /// The text form.
     package var description: String { text }
 }

@@ -106,12 +106,7 @@ package struct SessionID: Sendable {
 extension SessionID: Equatable {
     /// Compares two ids. The secrets are compared in constant time; the handles are public.
     package static func == (left: SessionID, right: SessionID) -> Bool {
-        guard left.handle == right.handle, left.secret.count == right.secret.count else {
-            return false
-        }
-        var difference: UInt8 = 0
-        for index in left.secret.indices { difference |= left.secret[index] ^ right.secret[index] }
-        return difference == 0
+        left.handle == right.handle && left.secret.equalsInConstantTime(right.secret)
     }
 }
 
@@ -119,7 +114,6 @@ extension SessionID: CustomStringConvertible, CustomDebugStringConvertible, Cust
     /// The handle without the secret, which must not get into logs.
     package var description: String { "\(handle).[secret]" }
 
-    /// The same as `description`.
     package var debugDescription: String { description }
 
     /// A mirror with only the handle: `dump` must not show more than `print`.

@@ -1,4 +1,4 @@
-// Restores and checks the keys of a group. From cluster level 3 on, a snapshot's header has the
+// Restores the keys of a group. From cluster level 3 on, a snapshot's header has the
 // `words` of this file as varints.
 
 package import Bytes
@@ -94,60 +94,11 @@ extension Keyspace {
     }
 
     /// Returns the record that an index has under the name of this key or member.
-    private func indexed(_ record: RecordID) -> RecordID? {
+    func indexed(_ record: RecordID) -> RecordID? {
         let name = name(of: record)
         guard records.kind(record) == .member else {
             return storedRecord(key(of: record), hash: hash(name))
         }
         return member(name, of: ValueLayout.owner(of: records.payload(record)))
-    }
-
-    /// Returns a description of each violation; empty if all invariants hold.
-    package func checkInvariants() -> [String] {
-        var violations = databases.flatMap { $0.index.checkInvariants() }
-        // Each counts up for a record, and down for an entry of an index.
-        var (keys, memberCount, memberBytes) = (0, 0, 0)
-        for record in 0..<RecordID(records.slots) where !records.isFree(record) {
-            let kind = records.kind(record)
-            if kind.isCollection || kind == .remains {
-                violations += members[record].index.checkInvariants()
-                memberCount -= members[record].index.count
-                memberBytes -= members[record].bytes
-            }
-            if kind == .attachment, !isFlushing {
-                let key = attachment(record).key
-                if (storedRecord(key, hash: hash(key.name)) == nil)
-                    != (records.deadline(record) != nil)
-                {
-                    violations.append("attachment \(record) does not end with its key")
-                }
-            }
-            if kind.isKey, isFlushed(record) {
-                guard let sweep = flushSweep, sweep.repeats || sweep.next <= record else {
-                    violations.append("flushed record \(record) is never freed")
-                    continue
-                }
-            } else if kind.isKey || kind == .member {
-                keys += kind.isKey ? 1 : 0
-                memberCount += kind.isKey ? 0 : 1
-                memberBytes += kind.isKey ? 0 : records.payload(record).count
-                if indexed(record) != record {
-                    violations.append("record \(record) is not found by its key")
-                }
-            }
-        }
-        if keys != databases.reduce(0, { $0 + $1.index.count }) {
-            violations.append("the value index has other entries")
-        }
-        if memberCount != 0 || memberBytes != 0 || !areMembersOwned {
-            violations.append("the members do not add up")
-        }
-        if recountedMemory() != databases.map(\.memoryBytes) {
-            violations.append("the memory of the databases does not add up")
-        }
-        if recountedSessionKeys() != sessionKeys.rules.map(\.keyCount) {
-            violations.append("the session keys do not add up")
-        }
-        return violations
     }
 }

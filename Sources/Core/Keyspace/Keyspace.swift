@@ -10,7 +10,6 @@
 package import Bytes
 package import HoldfastWire
 
-/// A key's name in a database.
 package struct DatabaseKey: Hashable, Sendable {
     package var name: ArraySlice<UInt8>
     package var database: UInt8

@@ -13,7 +13,6 @@
 // Nodes that have skipped a command of the log (`skip-commands`) differ from the others in the same
 // way. They count as restored, to a state from a reserved range.
 
-/// The origin of a node's data.
 package enum DataOrigin: Hashable, Sendable {
     /// The cluster started empty, or the origin is unknown.
     case bootstrapped

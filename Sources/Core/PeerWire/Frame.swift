@@ -35,7 +35,6 @@ package import Bytes
 package import Fitness
 package import RaftCore
 
-/// The content of a frame.
 package enum Frame: Hashable, Sendable {
     indirect case hello(Hello)
     /// Names the process that has accepted a connection. Unlike a hello, it admits no later frame.
@@ -140,25 +139,12 @@ package struct Heartbeats: Hashable, Sendable {
         package var term: Term
         package var heartbeat: Heartbeat
         package var time: GroupTime?
-
-        package init(group: GroupID, term: Term, heartbeat: Heartbeat, time: GroupTime? = nil) {
-            self.group = group
-            self.term = term
-            self.heartbeat = heartbeat
-            self.time = time
-        }
     }
 
     package struct Answer: Hashable, Sendable {
         package var group: GroupID
         package var term: Term
         package var response: HeartbeatResponse
-
-        package init(group: GroupID, term: Term, response: HeartbeatResponse) {
-            self.group = group
-            self.term = term
-            self.response = response
-        }
     }
 
     /// A read request or its response.
@@ -166,27 +152,14 @@ package struct Heartbeats: Hashable, Sendable {
         package var group: GroupID
         package var term: Term
         package var body: Message.Body
-
-        package init(group: GroupID, term: Term, body: Message.Body) {
-            self.group = group
-            self.term = term
-            self.body = body
-        }
     }
 
     package var from: NodeID
     package var to: NodeID
     /// At most `Limits.heartbeatsMax`; the same applies to `answers` and `reads`.
-    package var beats: [Beat]
-    package var answers: [Answer]
+    package var beats: [Beat] = []
+    package var answers: [Answer] = []
     package var reads: [Read] = []
-
-    package init(from: NodeID, to: NodeID, beats: [Beat] = [], answers: [Answer] = []) {
-        self.from = from
-        self.to = to
-        self.beats = beats
-        self.answers = answers
-    }
 
     /// Checks the groups without making their messages.
     package func allGroups(satisfy isValid: (GroupID) -> Bool) -> Bool {

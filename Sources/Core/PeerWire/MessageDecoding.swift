@@ -22,62 +22,37 @@ extension ByteReader {
     }
 
     mutating func readTagged() throws(DecodeError) -> Message.Body {
-        let tag = try readUInt8()
-        guard let kind = BodyTag(rawValue: tag) else { throw .unknownTag(tag) }
-        switch kind {
+        switch try readEnum(BodyTag.self) {
         case .preVoteRequest:
-            let term = try readTerm()
-            return .preVoteRequest(PreVoteRequest(proposedTerm: term, last: try readPosition()))
+            try .preVoteRequest(.init(proposedTerm: readTerm(), last: readPosition()))
         case .preVoteResponse:
-            let term = try readTerm()
-            return .preVoteResponse(PreVoteResponse(proposedTerm: term, granted: try readFlag()))
-        case .voteRequest:
-            let last = try readPosition()
-            return .voteRequest(VoteRequest(last: last, isTransfer: try readFlag()))
-        case .voteResponse:
-            return .voteResponse(VoteResponse(granted: try readFlag()))
-        case .appendRequest:
-            return .appendRequest(try readAppendRequest())
-        case .appendResponse:
-            return .appendResponse(try readAppendResponse())
-        case .heartbeat:
-            let commit = try readLogIndex()
-            return .heartbeat(Heartbeat(commit: commit, round: try readRound()))
-        case .heartbeatResponse:
-            return .heartbeatResponse(HeartbeatResponse(round: try readRound()))
-        case .timeoutNow:
-            return .timeoutNow
-        case .snapshotChunk:
-            return .snapshotChunk(try readSnapshotChunk())
+            try .preVoteResponse(.init(proposedTerm: readTerm(), granted: readFlag()))
+        case .voteRequest: try .voteRequest(.init(last: readPosition(), isTransfer: readFlag()))
+        case .voteResponse: try .voteResponse(.init(granted: readFlag()))
+        case .appendRequest: try .appendRequest(readAppendRequest())
+        case .appendResponse: try .appendResponse(readAppendResponse())
+        case .heartbeat: try .heartbeat(.init(commit: readLogIndex(), round: readRound()))
+        case .heartbeatResponse: try .heartbeatResponse(.init(round: readRound()))
+        case .timeoutNow: .timeoutNow
+        case .snapshotChunk: try .snapshotChunk(readSnapshotChunk())
         case .snapshotResponse:
-            let position = try readPosition()
-            return .snapshotResponse(
-                SnapshotResponse(position: position, nextOffset: try readSnapshotOffset())
-            )
-        case .fingerprint:
-            let index = try readLogIndex()
-            return .fingerprint(Fingerprint(index: index, value: try readUInt64()))
-        case .repairRequest:
-            let token = try readUInt64()
-            return .repairRequest(RepairRequest(token: token, agreed: try readLogIndex()))
-        case .repairResponse:
-            let token = try readUInt64()
-            return .repairResponse(RepairResponse(token: token, last: try readLogIndex()))
-        case .lossCheckRequest:
-            return .lossCheckRequest(LossCheckRequest(token: try readUInt64()))
+            try .snapshotResponse(.init(position: readPosition(), nextOffset: readSnapshotOffset()))
+        case .fingerprint: try .fingerprint(.init(index: readLogIndex(), value: readUInt64()))
+        case .repairRequest: try .repairRequest(.init(token: readUInt64(), agreed: readLogIndex()))
+        case .repairResponse: try .repairResponse(.init(token: readUInt64(), last: readLogIndex()))
+        case .lossCheckRequest: try .lossCheckRequest(.init(token: readUInt64()))
         case .lossCheckResponse:
-            let token = try readUInt64()
-            return .lossCheckResponse(
-                LossCheckResponse(token: token, acknowledged: try readPosition())
-            )
-        case .readRequest:
-            return .readRequest(ReadRequest(id: try readUInt64()))
+            try .lossCheckResponse(.init(token: readUInt64(), acknowledged: readPosition()))
+        case .readRequest: try .readRequest(.init(id: readUInt64()))
         case .readResponse:
-            let id = try readUInt64()
-            let commit = try readFlag() ? try readPosition() : nil
-            return .readResponse(ReadResponse(id: id, commit: commit, time: try readUInt64()))
-        case .uses:
-            return .uses(try readLengthPrefixed(limit: Limits.frameBytesMax))
+            try .readResponse(
+                .init(
+                    id: readUInt64(),
+                    commit: readFlag() ? readPosition() : nil,
+                    time: readUInt64()
+                )
+            )
+        case .uses: try .uses(readLengthPrefixed(limit: Limits.frameBytesMax))
         }
     }
 
@@ -95,7 +70,7 @@ extension ByteReader {
             let (term, overflow) = position.term.rawValue.addingReportingOverflow(
                 try readVarint()
             )
-            guard !overflow, term <= NumberLimits.termMax else {
+            guard !overflow, term <= NumberLimits.counterMax else {
                 throw .invalid("term out of range")
             }
             position = LogPosition(term: Term(term), index: position.index.next)
@@ -106,9 +81,7 @@ extension ByteReader {
     }
 
     private mutating func readContent() throws(DecodeError) -> Entry.Content {
-        let tag = try readUInt8()
-        guard let kind = EntryTag(rawValue: tag) else { throw .unknownTag(tag) }
-        switch kind {
+        switch try readEnum(EntryTag.self) {
         case .noop: return .noop
         case .command: return .command(try readLengthPrefixed(limit: Limits.frameBytesMax))
         case .membership: return .membership(try readMembership())
@@ -124,14 +97,10 @@ extension ByteReader {
     }
 
     private mutating func readAppendResponse() throws(DecodeError) -> AppendResponse {
-        let tag = try readUInt8()
-        switch AppendResponseTag(rawValue: tag) {
-        case .accepted: return .accepted(match: try readLogIndex())
-        case .rejected:
-            let previous = try readLogIndex()
-            return .rejected(previous: previous, hint: try readPosition())
-        case .stale: return .stale
-        case nil: throw .unknownTag(tag)
+        switch try readEnum(AppendResponseTag.self) {
+        case .accepted: try .accepted(match: readLogIndex())
+        case .rejected: try .rejected(previous: readLogIndex(), hint: readPosition())
+        case .stale: .stale
         }
     }
 

@@ -9,16 +9,12 @@ import RaftCore
 /// Limits for numbers from peers, so that arithmetic on them stays within 64 bits. A counter that
 /// grows by a billion per second would need 146 years to reach them.
 enum NumberLimits {
-    static let indexMax = UInt64(1) << 62
-    static let termMax = UInt64(1) << 62
-    static let roundMax = UInt64(1) << 62
-    static let offsetMax = UInt64(1) << 62
+    static let counterMax = UInt64(1) << 62
 }
 
 extension ByteReader {
     mutating func readClusterID() throws(DecodeError) -> ClusterID {
-        let high = try readUInt64()
-        return ClusterID(high: high, low: try readUInt64())
+        try ClusterID(high: readUInt64(), low: readUInt64())
     }
 
     /// Reads a group id: a varint of at most 16 bits.
@@ -26,32 +22,25 @@ extension ByteReader {
         GroupID(UInt16(try readCount(limit: Int(UInt16.max))))
     }
 
-    mutating func readTerm() throws(DecodeError) -> Term {
+    private mutating func readCounter(_ name: StaticString) throws(DecodeError) -> UInt64 {
         let value = try readVarint()
-        guard value <= NumberLimits.termMax else { throw .invalid("term out of range") }
-        return Term(value)
-    }
-
-    mutating func readLogIndex() throws(DecodeError) -> LogIndex {
-        let value = try readVarint()
-        guard value <= NumberLimits.indexMax else { throw .invalid("log index out of range") }
-        return LogIndex(value)
-    }
-
-    mutating func readPosition() throws(DecodeError) -> LogPosition {
-        let term = try readTerm()
-        return LogPosition(term: term, index: try readLogIndex())
-    }
-
-    mutating func readSnapshotOffset() throws(DecodeError) -> UInt64 {
-        let value = try readVarint()
-        guard value <= NumberLimits.offsetMax else { throw .invalid("offset out of range") }
+        guard value <= NumberLimits.counterMax else { throw .invalid("\(name) out of range") }
         return value
     }
 
+    mutating func readTerm() throws(DecodeError) -> Term { Term(try readCounter("term")) }
+
+    mutating func readLogIndex() throws(DecodeError) -> LogIndex {
+        LogIndex(try readCounter("log index"))
+    }
+
+    mutating func readPosition() throws(DecodeError) -> LogPosition {
+        try LogPosition(term: readTerm(), index: readLogIndex())
+    }
+
+    mutating func readSnapshotOffset() throws(DecodeError) -> UInt64 { try readCounter("offset") }
+
     mutating func readRound() throws(DecodeError) -> ReadRound {
-        let value = try readVarint()
-        guard value <= NumberLimits.roundMax else { throw .invalid("round out of range") }
-        return ReadRound(rawValue: value)
+        ReadRound(rawValue: try readCounter("round"))
     }
 }

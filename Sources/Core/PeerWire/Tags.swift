@@ -2,7 +2,6 @@
 
 import RaftCore
 
-/// The kind of a `Frame`.
 enum FrameKind: UInt8 {
     case hello = 1
     case message = 2

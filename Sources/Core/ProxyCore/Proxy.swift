@@ -1,6 +1,5 @@
 // What the clients of a proxy share: the nodes, the idle links, the numbers of writes, and memory.
 
-import Bytes
 package import Commands
 import HoldfastWire
 import NIOCore

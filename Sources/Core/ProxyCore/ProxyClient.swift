@@ -7,7 +7,6 @@ import Commands
 import HoldfastWire
 package import NIOCore
 import Routing
-import StateMachine
 
 package final class ProxyClient: SocketDelegate {
     let id: UInt64

@@ -5,7 +5,6 @@
 //
 // `ProxyRequest` decides what a node's error means for a request, and when its time is over.
 
-import Commands
 import HoldfastWire
 import NIOCore
 

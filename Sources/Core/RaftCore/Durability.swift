@@ -31,8 +31,6 @@ struct Durability: Sendable {
     /// Ticks since the write of the batch in flight started.
     var ticksInFlight = 0
 
-    init(stored: HardState) { self.stored = stored }
-
     /// Drops held acknowledgements to earlier leaders after a truncation, because the truncated
     /// entries may never become durable. Those leaders cannot commit the entries anyway: a majority
     /// has elected a leader without them.

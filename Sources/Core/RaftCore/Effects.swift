@@ -40,17 +40,6 @@ package struct SnapshotFetch: Hashable, Sendable {
     package var bytesMax: Int
 }
 
-/// A received chunk of a leader's snapshot. The chunks of one snapshot arrive in order and without
-/// gaps. Offset 0 starts a new snapshot; chunks received before it are obsolete. After the last
-/// chunk the driver checks the whole snapshot, makes it durable, and passes `snapshotReceived` or
-/// `snapshotDamaged`.
-package struct ReceivedChunk: Hashable, Sendable {
-    package var mark: SnapshotMark
-    package var offset: UInt64
-    package var bytes: ArraySlice<UInt8>
-    package var isLast: Bool
-}
-
 /// A confirmed read barrier: the index at which the waiting reads are linearizable.
 package struct Readable: Hashable, Sendable {
     package var token: ReadToken
@@ -61,18 +50,6 @@ package struct Readable: Hashable, Sendable {
     package var validUntil: Instant?
     /// The leader's `timeOfDay`, if this node is a follower.
     package var leaderTime: UInt64?
-
-    package init(
-        token: ReadToken,
-        index: LogIndex,
-        validUntil: Instant? = nil,
-        leaderTime: UInt64? = nil
-    ) {
-        self.leaderTime = leaderTime
-        self.token = token
-        self.index = index
-        self.validUntil = validUntil
-    }
 }
 
 /// The answer to a membership change request.
@@ -106,12 +83,6 @@ package struct Leadership: Hashable, Sendable {
     package var role: Role
     package var term: Term
     package var leader: NodeID?
-
-    package init(role: Role, term: Term, leader: NodeID?) {
-        self.role = role
-        self.term = term
-        self.leader = leader
-    }
 }
 
 /// A violation of the group's safety by another node: this node must stop before it does harm.
@@ -160,8 +131,11 @@ package struct Effects: Sendable {
     package var membership: Membership?
     /// Chunks to read from this node's snapshot.
     package var fetch: [SnapshotFetch] = []
-    /// Chunks of a leader's snapshot to store.
-    package var chunks: [ReceivedChunk] = []
+    /// Chunks of a leader's snapshot to store. The chunks of one snapshot arrive in order and
+    /// without gaps. Offset 0 starts a new snapshot; chunks received before it are obsolete. After
+    /// the last chunk the driver checks the whole snapshot, makes it durable, and passes
+    /// `snapshotReceived` or `snapshotDamaged`.
+    package var chunks: [SnapshotChunk] = []
     /// Whether the driver should create a new snapshot soon, even at the same entry: the newest one
     /// is gone, or no follower can use it.
     package var isSnapshotWanted = false

@@ -233,7 +233,7 @@ extension RaftNode {
         effects.send.append(envelope(to: candidate, .preVoteResponse(answer)))
         if granted { giveWay(to: candidate, request) }
         if role == .follower, hasLiveLeader {
-            earlyPreVote = EarlyPreVote(request, from: candidate)
+            earlyPreVote = EarlyPreVote(request: request, candidate: candidate)
         }
         // An earlier successor lacks entries, so the next one need not wait for its turn.
         let isNext = electionHints.campaignsLast ? successorRank != nil : successorRank == 1

@@ -3,7 +3,6 @@
 
 /// A log entry: its content and its position in the log.
 package struct Entry: Hashable, Sendable {
-    /// The content of an entry.
     package enum Content: Hashable, Sendable {
         /// The first entry of each leader's term: committing it also commits the entries of earlier
         /// terms (Raft section 8).

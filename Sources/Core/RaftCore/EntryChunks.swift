@@ -63,7 +63,6 @@ struct EntryChunks: Sendable {
         count += 1
     }
 
-    /// Removes the entries from `offset` on.
     mutating func remove(from offset: Int) {
         precondition((0...count).contains(offset))
         let (chunk, index) = locate(offset)

@@ -6,7 +6,6 @@
 package enum Input: Sendable {
     /// One tick of the driver's clock has passed.
     case tick
-    /// A message arrived.
     case received(Message)
     /// Proposes a client's command; answered by `Effects.accepted` or `Effects.refused`.
     case propose(ArraySlice<UInt8>, ProposalToken)

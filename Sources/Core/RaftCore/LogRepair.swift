@@ -34,27 +34,22 @@
 // process is ignored, because it may predate the latest loss.
 
 /// The loss check of a node that is not repairing.
-struct LossCheck: Hashable, Sendable {
+package struct LossCheck: Hashable, Sendable {
     /// Identifies this process's request. Equal to the configured seed.
     let token: UInt64
     /// Whether the term's leader has responded.
     var isAnswered = false
     /// Ticks until the request is repeated.
     var ticksLeft = 0
-
-    init(token: UInt64) { self.token = token }
 }
 
-/// The state of a log repair.
-struct LogRepair: Hashable, Sendable {
+package struct LogRepair: Hashable, Sendable {
     /// Identifies this process's request.
     let token: UInt64
     /// The current leader's last index when it responded.
     var target: LogIndex?
     /// Ticks until the request is repeated.
     var ticksLeft = 0
-
-    init(token: UInt64) { self.token = token }
 }
 
 extension RaftNode {

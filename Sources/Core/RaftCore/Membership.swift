@@ -14,7 +14,6 @@
 // node that lost its disk cannot return under the id with which it voted. Only a placed group takes
 // a node back, which has kept its votes (`Placement.swift`).
 
-/// The role of a member in its group.
 package enum MemberRole: UInt8, Hashable, Sendable {
     /// Receives the log but has no vote. Becomes a voter only on request.
     case learner = 1
@@ -137,7 +136,6 @@ package enum MembershipRefusal: Hashable, Sendable, Error {
     case idUsed(highest: NodeID)
     /// The node is not a member, or the member to replace is not a voter.
     case unknownMember(NodeID)
-    /// The member is already a voter.
     case alreadyVoter(NodeID)
     /// The learner is too far behind, or has not responded recently. It lacks this many entries.
     case notCaughtUp(entries: Int)

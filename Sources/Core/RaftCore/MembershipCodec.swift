@@ -10,7 +10,6 @@ extension Membership {
     private static let headerBytes = 10
     private static let memberBytes = 19
 
-    /// The size of `encoded`.
     package var encodedBytes: Int {
         members.reduce(Self.headerBytes + (isPlaced ? 8 : 0)) {
             $0 + Self.memberBytes + $1.contact.count
@@ -75,18 +74,12 @@ extension Membership {
     }
 
     private static func append(_ word: UInt64, to bytes: inout [UInt8]) {
-        for shift in stride(from: 0, to: 64, by: 8) {
-            bytes.append(UInt8(truncatingIfNeeded: word >> UInt64(shift)))
-        }
+        withUnsafeBytes(of: word.littleEndian) { bytes += $0 }
     }
 
     private static func readUInt64(_ rest: inout ArraySlice<UInt8>) -> UInt64? {
         guard rest.count >= 8 else { return nil }
-        var word: UInt64 = 0
-        for shift in stride(from: 0, to: 64, by: 8) {
-            guard let byte = rest.popFirst() else { return nil }
-            word |= UInt64(byte) << UInt64(shift)
-        }
-        return word
+        defer { rest.removeFirst(8) }
+        return rest.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 }

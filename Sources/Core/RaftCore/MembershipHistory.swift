@@ -5,7 +5,7 @@
 // the history is never empty.
 
 /// The memberships of a log, by the index from which each is in force.
-struct MembershipHistory: Hashable, Sendable {
+package struct MembershipHistory: Hashable, Sendable {
     private struct Change: Hashable, Sendable {
         var index: LogIndex
         var membership: Membership
@@ -22,7 +22,7 @@ struct MembershipHistory: Hashable, Sendable {
     var current: Membership { changes[changes.count - 1].membership }
 
     /// The index of the entry or snapshot that contains the current membership.
-    var currentIndex: LogIndex { changes[changes.count - 1].index }
+    package var currentIndex: LogIndex { changes[changes.count - 1].index }
 
     /// Returns the membership in force at the entry at `index`, which is not before the snapshot.
     func membership(at index: LogIndex) -> Membership {

@@ -33,39 +33,28 @@ package struct Progress: Hashable, Sendable {
 
     package let id: NodeID
     /// The highest entry known to be durable at the follower.
-    package internal(set) var match: LogIndex
+    package internal(set) var match = LogIndex.zero
     /// The next entry to send.
     package internal(set) var next: LogIndex
-    package internal(set) var state: State
+    package internal(set) var state = State.probe(.ready)
     /// Whether the follower has responded since the leader's last quorum check.
-    package internal(set) var isActive: Bool
+    package internal(set) var isActive = false
     /// The value of `isActive` at the last quorum check.
     var wasActive = false
     /// The newest round of heartbeats that the follower has responded to.
-    package internal(set) var round: ReadRound
+    package internal(set) var round = ReadRound.none
     /// When the leader sent the newest round that this follower confirmed; `.zero` if there is
     /// none. The leader's lease is measured from this time. A confirmation leaves it unchanged if
     /// the leader no longer remembers when it sent that round.
-    package internal(set) var confirmedAt: Instant
+    package internal(set) var confirmedAt = Instant.zero
     /// Whether this member was in the first majority to confirm the latest reads. To save messages,
     /// the leader asks only these members to confirm the next reads.
     var isInReadQuorum = false
     /// `match` at the leader's last heartbeat. If entries are outstanding and `match` has not
     /// changed since, a message may have been lost.
-    package internal(set) var matchAtHeartbeat: LogIndex
+    package internal(set) var matchAtHeartbeat = LogIndex.zero
     /// The leader's `proposedBytes` at which the follower's memory is used up.
     var roomEnd = Int.max
-
-    init(id: NodeID, next: LogIndex) {
-        self.id = id
-        match = .zero
-        self.next = next
-        state = .probe(.ready)
-        isActive = false
-        round = .none
-        confirmedAt = .zero
-        matchAtHeartbeat = .zero
-    }
 
     package var isRecentlyActive: Bool { isActive || wasActive }
     var needsSnapshot: Bool { if case .snapshot = state { true } else { false } }

@@ -46,7 +46,7 @@ package struct RaftNode: Sendable {
     /// log starts at or before it.
     package internal(set) var snapshot: SnapshotMark
     /// The memberships of the snapshot and of the log entries after it.
-    var history: MembershipHistory
+    package internal(set) var history: MembershipHistory
     /// The majorities of the membership in force.
     var quorum: Quorum
 
@@ -64,13 +64,13 @@ package struct RaftNode: Sendable {
     var electionElapsed = 0
     var ticksWithoutLeader = 0
     /// The randomized election timeout, redrawn whenever the timer is reset (section 5.2).
-    var electionTimeout: Int
+    package internal(set) var electionTimeout: Int
     var random: SplitMix64
     /// The time of the current inputs, by this node's clock.
     package internal(set) var now: Instant
     /// Whether a candidate with a less up-to-date log has sent a PreVote request while this node
     /// had no live leader. Cleared when this node campaigns or receives a message from a leader.
-    var sawStaleCandidate = false
+    package internal(set) var sawStaleCandidate = false
     /// Until this time the node votes for no other node: see `Lease.swift`.
     var votesWithheldUntil: Instant
 
@@ -83,7 +83,7 @@ package struct RaftNode: Sendable {
     var holdsElection = false
 
     /// The leader's state; empty in other roles.
-    var leaderState = LeaderState()
+    package internal(set) var leaderState = LeaderState()
     /// Read barriers of a leadership that ended; reported at the next flush.
     var failedReads: [ReadToken] = []
     /// The read request of this follower that the leader has not answered.
@@ -98,11 +98,11 @@ package struct RaftNode: Sendable {
     /// The snapshot that this follower is receiving.
     var incoming: IncomingSnapshot?
     /// The index up to which this follower's log is known to match the current leader's.
-    var agreed: LogIndex
+    package internal(set) var agreed: LogIndex
     /// Set while the node recovers acknowledged entries that its disk has lost.
-    var repair: LogRepair?
+    package internal(set) var repair: LogRepair?
     /// The state of asking the leader whether this node has lost entries; `nil` during a repair.
-    var lossCheck: LossCheck?
+    package internal(set) var lossCheck: LossCheck?
     /// The state of asking the leader for its proof, while the node's files may be outdated.
     var distrust: LossCheck?
 
@@ -116,7 +116,7 @@ package struct RaftNode: Sendable {
     var durability: Durability
     // The values last reported in `Effects`, so that `flush` reports only changes.
     var lastReported: Leadership
-    var appliedReported: LogIndex
+    package internal(set) var appliedReported: LogIndex
     var membershipReported: Membership
 
     /// Creates a node from its stored state: a snapshot and the log entries after `base`. `base`
@@ -294,16 +294,16 @@ package struct RaftNode: Sendable {
 
 /// The state that only a leader has (figure 2, "Volatile state on leaders"). Reset after each
 /// election.
-struct LeaderState: Sendable {
+package struct LeaderState: Sendable {
     /// One for each member, in the order of the membership.
     var progress: [Progress] = []
     /// The first entry of this leader's term.
-    var termStart = LogIndex.zero
+    package internal(set) var termStart = LogIndex.zero
     /// The end of the log when this leader last checked its quorum, at most an election timeout
     /// ago.
     var lastIndexAtQuorumCheck = LogIndex.zero
     /// Payload bytes of the entries that are not committed.
-    var uncommittedBytes = 0
+    package internal(set) var uncommittedBytes = 0
     /// Payload bytes of all proposals of this term.
     var proposedBytes = 0
     /// Ticks since the last heartbeat.
@@ -315,7 +315,7 @@ struct LeaderState: Sendable {
     /// rest of this leadership.
     var isLeaseForfeited = false
     /// The last queue number (`SnapshotTransfer.queueNumber`) assigned to a snapshot transfer.
-    var lastQueueNumber: UInt64 = 0
+    package internal(set) var lastQueueNumber: UInt64 = 0
 
     func progressIndex(of member: NodeID) -> Int? { progress.firstIndex { $0.id == member } }
 }

@@ -57,14 +57,7 @@ extension RaftNode {
         receiving.next = next
         receiving.isComplete = chunk.isLast
         incoming = receiving
-        effects.chunks.append(
-            ReceivedChunk(
-                mark: chunk.mark,
-                offset: chunk.offset,
-                bytes: chunk.bytes,
-                isLast: chunk.isLast
-            )
-        )
+        effects.chunks.append(chunk)
     }
 
     /// Records that the driver has stored the snapshot at `position` up to the offset `end`, and

@@ -44,7 +44,7 @@ package struct SnapshotTransfer: Hashable, Sendable {
     /// Heartbeats since the last acknowledged chunk or retry, excluding those in `waiting`.
     package var heartbeatsWithoutProgress = 0
     /// The transfer's queue number, unique within a term. Lower numbers go first.
-    var queueNumber: UInt64
+    package internal(set) var queueNumber: UInt64
     /// The most recently sent chunk. Unlike `Phase.sent`, it is kept when the transfer is requeued,
     /// because the response may still arrive.
     package internal(set) var latestSent: Chunk?

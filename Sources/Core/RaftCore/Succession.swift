@@ -18,10 +18,6 @@ struct EarlyPreVote: Sendable {
     let candidate: NodeID
     /// Two, so that at least one whole tick passes.
     var ticksLeft = 2
-
-    init(_ request: PreVoteRequest, from candidate: NodeID) {
-        (self.request, self.candidate) = (request, candidate)
-    }
 }
 
 extension RaftNode {

@@ -1,10 +1,9 @@
 // Gives each basic Raft value its own type, so that the compiler rejects a term used as an index.
 
 /// A term: Raft's logical clock. Terms only grow (Raft section 5.1).
-package struct Term: RawRepresentable, Hashable, Comparable, Sendable {
+package struct Term: Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
     package init(_ value: UInt64) { rawValue = value }
 
     /// The term before the first election.
@@ -17,10 +16,9 @@ package struct Term: RawRepresentable, Hashable, Comparable, Sendable {
 }
 
 /// The index of an entry in a group's log. The first entry has index 1; 0 means "before the log".
-package struct LogIndex: RawRepresentable, Hashable, Comparable, Sendable {
+package struct LogIndex: Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
     package init(_ value: UInt64) { rawValue = value }
 
     package static let zero = LogIndex(0)
@@ -46,10 +44,9 @@ package struct LogIndex: RawRepresentable, Hashable, Comparable, Sendable {
 }
 
 /// A node of the cluster. Ids start at 1 and are never reused.
-package struct NodeID: RawRepresentable, Hashable, Comparable, Sendable {
+package struct NodeID: Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
     package init(_ value: UInt64) { rawValue = value }
 
     package static func < (left: NodeID, right: NodeID) -> Bool { left.rawValue < right.rawValue }
@@ -103,10 +100,9 @@ package struct HardState: Hashable, Sendable {
 /// A reading of the node's monotonic clock, in nanoseconds since an arbitrary moment before
 /// startup. Readings from different nodes cannot be compared. The clock must keep running while the
 /// host is suspended, because it measures leases.
-package struct Instant: RawRepresentable, Hashable, Comparable, Sendable {
+package struct Instant: Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
     package init(_ nanoseconds: UInt64) { rawValue = nanoseconds }
 
     package static let zero = Instant(0)
@@ -133,10 +129,9 @@ package struct Instant: RawRepresentable, Hashable, Comparable, Sendable {
 }
 
 /// A shard group: one of the Raft groups of a cluster. Numbered from 0, without gaps.
-package struct GroupID: RawRepresentable, Hashable, Comparable, Sendable {
+package struct GroupID: Hashable, Comparable, Sendable {
     package var rawValue: UInt16
 
-    package init(rawValue: UInt16) { self.rawValue = rawValue }
     package init(_ value: UInt16) { rawValue = value }
 
     package static func < (left: GroupID, right: GroupID) -> Bool { left.rawValue < right.rawValue }

@@ -7,7 +7,6 @@
 //
 // In any doubt the save is logged whole. Entries are read only when a large save asks for them.
 
-import Bytes
 import Keyspace
 import RaftCore
 import StateMachine

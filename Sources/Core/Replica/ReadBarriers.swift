@@ -3,7 +3,6 @@
 // and the state machine has applied all entries that were committed when they arrived.
 
 import RaftCore
-import StateMachine
 
 /// The waiting reads of a leader, or those of a follower.
 struct ReadBarriers: Sendable {

@@ -12,7 +12,6 @@ import Keyspace
 import RaftCore
 package import StateMachine
 
-/// The reads that wait at a follower.
 struct FollowerReads: Sendable {
     var barriers = ReadBarriers(tokensAfter: 1 << 63)
     /// The tick before which reads are redirected, after a failure.

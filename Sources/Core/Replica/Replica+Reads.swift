@@ -1,7 +1,6 @@
 // Serves linearizable reads and session validations once their barrier (a ReadIndex request, see
 // `ReadBarriers`) is confirmed and the state machine has applied its index.
 
-import Bytes
 import Keyspace
 import RaftCore
 package import StateMachine

@@ -55,11 +55,6 @@ extension StopReason: CustomStringConvertible {
 package struct SnapshotCapture: Sendable {
     package var mark: SnapshotMark
     package var machine: StateMachine
-
-    package init(mark: SnapshotMark, machine: StateMachine) {
-        self.mark = mark
-        self.machine = machine
-    }
 }
 
 /// The effects of one turn of one replica. The driver reuses one value.
@@ -93,7 +88,7 @@ package struct ReplicaEffects: Sendable {
     /// Chunks of a leader's snapshot to store in order. Call `chunkStored` after each. After the
     /// last, call `snapshotReceived` with the decoded state as soon as the snapshot is durable, or
     /// `snapshotDamaged`.
-    package var chunks: [ReceivedChunk] = []
+    package var chunks: [SnapshotChunk] = []
     /// A checkpoint at which replicas disagree and no digest has a majority. The driver should warn
     /// the operator to start all nodes that are down before replacing any node.
     package var dispute: LogIndex?

@@ -32,7 +32,6 @@ package enum Request: Sendable {
 struct WaitingRequest: Sendable {
     var request: Request
     var token: RequestToken
-    /// The tick at which the request arrived.
     var arrivedAtTick: Int
 }
 

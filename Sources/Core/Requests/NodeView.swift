@@ -10,7 +10,6 @@
 package import Bytes
 package import Commands
 package import HoldfastWire
-import Keyspace
 package import RaftCore
 package import Replica
 package import Routing

@@ -174,7 +174,6 @@ package enum Limits {
         snapshotSectionBytes + KeyspaceLimits.valueBytes + KeyspaceLimits.keyBytes + 64
 }
 
-/// The limits of one table of `Receipts`.
 struct ReceiptLimits {
     let senders: Int
     /// A new sender replaces the idlest one only after this time: its repeats would look new.

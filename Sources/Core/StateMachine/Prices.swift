@@ -5,7 +5,6 @@
 // the command: the state machine refuses the command if it would add more.
 
 import Bytes
-import HoldfastWire
 package import Keyspace
 
 extension StateMachine {
@@ -48,7 +47,7 @@ extension StateMachine {
         }
         switch command.unwrapped {
         case .call(let call): return call.pricingWeight
-        case .setFields(let set): return weight(comparing: set.fields, with: session(set.handle))
+        case .setFields(let set): return weight(comparing: set.fields, with: session(set.id.handle))
         case .changeSubject(let change):
             let sessions = list(change.subject, in: change.application)
             let least = sessions.count + weight(comparing: change.fields, with: nil)
@@ -90,7 +89,8 @@ extension StateMachine {
             return oneSession + Price(added: command.byteCount + sessionOverheadBytes)
                 + Price(added: rotate.sealedSecret.count + 2 * Limits.subjectBytes)
         case .setFields(let set):
-            return oneSession + Price(added: growth(by: set.fields, of: state?.session(set.handle)))
+            return oneSession
+                + Price(added: growth(by: set.fields, of: state?.session(set.id.handle)))
         case .changeSubject(let change): return request + price(of: change, in: state)
         case .revokeAll(let revoke):
             let count =

@@ -214,6 +214,18 @@ package struct StateMachine: Sendable {
     /// corrupted, in which case no result from this replica can be trusted.
     package mutating func scrub() -> Bool { records.scrub() }
 
+    /// Flips a bit of a value without updating the digest, to simulate memory corruption. Returns
+    /// `false` if there is no value.
+    package mutating func flipBit() -> Bool {
+        let value = (0..<RecordID(records.slots)).last {
+            !records.isFree($0) && [.value, .string].contains(records.kind($0))
+                && !ValueLayout.value(of: records.payload($0)).isEmpty
+        }
+        guard let value else { return false }
+        records.flipBit(records.payload(value).count * 8 - 1, of: value)
+        return true
+    }
+
     /// The digest of the whole state; equal states have equal digests on every replica. It is
     /// updated on writes and does not reflect later memory corruption; see `scrub`.
     package var digest: StateDigest {

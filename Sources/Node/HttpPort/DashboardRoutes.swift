@@ -201,8 +201,7 @@ extension JSON {
                     return (String(decoding: key, as: UTF8.self), JSON(pair.value))
                 }
             )
-        case .null, .nullArray, .status, .error, .boolean, .double, .bigNumber, .verbatim, .set,
-            .push:
+        case .null, .nullArray, .status, .error, .boolean, .set, .push:
             self = .null
         }
     }

@@ -85,7 +85,7 @@ struct IsolationTests {
         as user: String,
         _ company: Company,
         _ more: [String: String] = [:],
-        rows: (CommandRow) -> Bool = { _ in true }
+        rows: (CommandSpec) -> Bool = { _ in true }
     ) throws -> [(request: [String], reply: [String])] {
         var names = [
             "subject": "alice", "field": "field", "channel": "name", "pattern": "*", "cursor": "0",
@@ -94,13 +94,14 @@ struct IsolationTests {
             "section": "everything", "version": "2", "guest-id": victim.names["id"] ?? "",
         ]
         names.merge(victim.names.merging(more) { $1 }) { $1 }
-        let all = CommandTable.all.flatMap { $0.subcommands.isEmpty ? [$0] : $0.leaves }.map(\.row)
+        let all = CommandTable.all.flatMap { $0.subcommands.isEmpty ? [$0] : $0.leaves }
         var replies: [(request: [String], reply: [String])] = []
-        for (number, row) in all.enumerated() where rows(row) {
+        for (number, command) in all.enumerated() where rows(command) {
+            let row = command.row
             // One of two nodes does not lead the group, and must forward.
-            let isRouted = row.scope == .sessions || number % 8 == 0
+            let isRouted = command.scope == .sessions || number % 8 == 0
             for node in isRouted ? ["n1", "n2"] : ["n\(1 + number % 3)"] {
-                let isKeyed = row.scope == .database || row.scope == .sessions
+                let isKeyed = command.scope == .database || command.scope == .sessions
                 var client = try company.connect(user, to: node)
                 for request in Self.requests(row.syntax, names) {
                     if !isKeyed { client = try company.connect(user, to: node) }
@@ -190,9 +191,9 @@ struct IsolationTests {
             // Another application's id is answered like one that was never issued.
             let fake = SystemSecrets().mint(slot: HashSlot.of("alice".utf8.map(\.self)))
             let fakes = ["id": fake.text, "handle": String(fake.text.prefix(22))]
-            let takesID = { (row: CommandRow) in
-                row.scope == .sessions && !row.syntax.text.contains(" subject [")
-                    && row.syntax.text.contains(/\b(id|handle)\b/)
+            let takesID = { (command: CommandSpec) in
+                command.scope == .sessions && !command.row.syntax.text.contains(" subject [")
+                    && command.row.syntax.text.contains(/\b(id|handle)\b/)
             }
             let real = try attack(victim, as: user, company, rows: takesID)
             let other = try attack(victim, as: user, company, fakes, rows: takesID)
@@ -207,9 +208,9 @@ struct IsolationTests {
             #expect(empty.count == real.count)
 
             // The same requests of its own user must be noticed.
-            let inside = try attack(victim, as: owner, company) { row in
+            let inside = try attack(victim, as: owner, company) { command in
                 ["GET", "SESSION LIST", "SESSION REVOKE"].contains {
-                    row.syntax.text.hasPrefix($0 + " ")
+                    command.row.syntax.text.hasPrefix($0 + " ")
                 }
             }
             #expect(inside.count { $0.reply.contains(Self.secret) } >= 3)

@@ -1,5 +1,4 @@
 import HoldfastWire
-import Keyspace
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOEmbedded
@@ -10,6 +9,7 @@ import Testing
 @testable import ClusterConfig
 @testable import HoldfastServer
 @testable import HttpPort
+@testable import Keyspace
 @testable import NodeCore
 @testable import Requests
 

@@ -1,7 +1,6 @@
 // Tests that the subscriptions and messages of one application leave room for those of another.
 
 import ClusterConfig
-import Keyspace
 import NIOCore
 import NIOEmbedded
 import RaftCore
@@ -9,6 +8,7 @@ import StateMachine
 import Testing
 
 @testable import HoldfastServer
+@testable import Keyspace
 @testable import NodeCore
 @testable import Requests
 

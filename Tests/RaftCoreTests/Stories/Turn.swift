@@ -3,6 +3,7 @@
 // (entries to apply, snapshots) are not supported, and fail the story.
 
 import RaftCore
+import RaftInvariants
 import TestKit
 
 extension Cluster {

@@ -4,6 +4,7 @@ import Bytes
 import Keyspace
 import RaftCore
 import Replica
+import StateInvariants
 import StateMachine
 import Testing
 

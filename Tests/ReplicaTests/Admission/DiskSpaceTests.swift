@@ -27,7 +27,7 @@ struct DiskSpaceTests {
 
     private static let lasting: [Command] = [
         logout(1),
-        .renew(RenewSession(handle: handle(2), digest: secret(2), idle: nil, lifetime: hours(2))),
+        .renew(RenewSession(id: HashedID(handle(2), secret(2)), idle: nil, lifetime: hours(2))),
         .revokeAll(RevokeSubject(subject: bytes("user-2"))),
         .touch([handle(2)]), redis("GETEX", "a", "PERSIST"), redis("GETDEL", "a"),
         redis("DEL", "a"), redis("EXPIRE", "a", "3600"), redis("PERSIST", "a"),

@@ -129,7 +129,7 @@ struct MemoryTests {
     mutating func atLimit() throws {
         func set(_ value: String) -> Command {
             let field = SessionField(name: bytes("cart"), value: bytes(value))
-            return .setFields(SetFields(handle: handle(1), digest: secret(1), fields: [field]))
+            return .setFields(SetFields(id: HashedID(handle(1), secret(1)), fields: [field]))
         }
         _ = burst([login(1), set("123"), store("a", "123"), redis("HSET", "h", "f", "123")])
         limit(to: 1)

@@ -5,6 +5,7 @@ import HoldfastWire
 import Keyspace
 import RaftCore
 import Replica
+import StateInvariants
 import StateMachine
 import Testing
 

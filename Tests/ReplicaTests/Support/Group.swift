@@ -9,6 +9,7 @@
 import Bytes
 import Keyspace
 import RaftCore
+import RaftInvariants
 import Replica
 import StateMachine
 import TestKit

@@ -1,6 +1,7 @@
 // The binding of sessions to network, user agent and device key.
 
 import Glibc
+import StateInvariants
 import TestKit
 import Testing
 
@@ -168,7 +169,7 @@ struct BindingTests {
             let challenge = Challenge(high: number, low: 0)
             return machine.apply(
                 .challenge(
-                    ChallengeSession(handle: handle(1), digest: digest(1), challenge: challenge)
+                    ChallengeSession(id: HashedID(handle(1), digest(1)), challenge: challenge)
                 )
             )
         }
@@ -177,8 +178,7 @@ struct BindingTests {
             return machine.apply(
                 .prove(
                     ProveSession(
-                        handle: handle(1),
-                        digest: digest(1),
+                        id: HashedID(handle(1), digest(1)),
                         challenge: challenge,
                         key: digest(7)
                     )
@@ -246,8 +246,7 @@ struct BindingTests {
             machine.apply(
                 .prove(
                     ProveSession(
-                        handle: handle(1),
-                        digest: digest(1),
+                        id: HashedID(handle(1), digest(1)),
                         challenge: challenge,
                         key: digest(key)
                     )
@@ -257,7 +256,7 @@ struct BindingTests {
         func ask(_ challenge: Challenge) -> Outcome {
             machine.apply(
                 .challenge(
-                    ChallengeSession(handle: handle(1), digest: digest(1), challenge: challenge)
+                    ChallengeSession(id: HashedID(handle(1), digest(1)), challenge: challenge)
                 )
             )
         }

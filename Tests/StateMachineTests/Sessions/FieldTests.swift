@@ -1,6 +1,7 @@
 // SET, UNSET and TAKE on the fields of a session.
 
 import Bytes
+import StateInvariants
 import Testing
 
 @testable import Keyspace
@@ -18,24 +19,20 @@ struct FieldTests {
         ifVersion: UInt64? = nil,
         request: UInt64 = 0
     ) -> Command {
-        var set = SetFields(handle: handle(number), digest: digest(number), fields: fields)
+        var set = SetFields(id: HashedID(handle(number), digest(number)), fields: fields)
         set.ifVersion = ifVersion
         set.request = RequestID(rawValue: request)
         return .setFields(set)
     }
 
     private func unset(_ names: String..., request: UInt64 = 0) -> Command {
-        var unset = UnsetFields(
-            handle: handle(1),
-            digest: digest(1),
-            names: names.map { bytes($0) }
-        )
+        var unset = UnsetFields(id: HashedID(handle(1), digest(1)), names: names.map { bytes($0) })
         unset.request = RequestID(rawValue: request)
         return .unsetFields(unset)
     }
 
     private func take(_ name: String, request: UInt64 = 0) -> Command {
-        var take = TakeField(handle: handle(1), digest: digest(1), name: bytes(name))
+        var take = TakeField(id: HashedID(handle(1), digest(1)), name: bytes(name))
         take.request = RequestID(rawValue: request)
         return .takeField(take)
     }
@@ -129,7 +126,7 @@ struct FieldTests {
         )
         _ = machine.apply(unset("big"))
         let many = (0..<Limits.fields).map { field("field-\($0)", "") }
-        let all = SetFields(handle: handle(1), digest: digest(1), fields: many)
+        let all = SetFields(id: HashedID(handle(1), digest(1)), fields: many)
         #expect(machine.apply(.setFields(all)) == .refused(.tooLarge))
         #expect(fields(of: machine) == ["a=1", "b=2"])
         #expect(machine.checkInvariants() == [])
@@ -153,7 +150,7 @@ struct FieldTests {
     @Test("a change with the wrong secret has no effect")
     func secret() {
         var machine = machine()
-        let wrong = SetFields(handle: handle(1), digest: digest(2), fields: [field("a", "x")])
+        let wrong = SetFields(id: HashedID(handle(1), digest(2)), fields: [field("a", "x")])
         #expect(machine.apply(.setFields(wrong)) == .sessionNotFound)
         #expect(fields(of: machine) == ["a=1", "b=2"])
     }

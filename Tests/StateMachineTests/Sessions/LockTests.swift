@@ -1,6 +1,7 @@
 // LOCK and UNLOCK of a session.
 
 import Bytes
+import StateInvariants
 import Testing
 
 @testable import Keyspace
@@ -23,8 +24,7 @@ struct LockTests {
         machine.apply(
             .lock(
                 LockSession(
-                    handle: handle(1),
-                    digest: digest(1),
+                    id: HashedID(handle(1), digest(1)),
                     request: RequestID(rawValue: request) ?? .one,
                     lease: Milliseconds(lease),
                     waits: waits
@@ -35,7 +35,7 @@ struct LockTests {
 
     private mutating func unlock(_ fence: UInt64) -> Outcome {
         machine.apply(
-            .unlock(UnlockSession(handle: handle(1), digest: digest(1), fence: fence))
+            .unlock(UnlockSession(id: HashedID(handle(1), digest(1)), fence: fence))
         )
     }
 
@@ -124,7 +124,7 @@ struct LockTests {
         machine = try StateMachine(snapshot: machine.encodedSnapshot())
         #expect(lock(1) == .locked(fence: 1, until: .test(10_000)))
         let field = SessionField(name: bytes("a"), value: bytes("1"))
-        let set = SetFields(handle: handle(1), digest: digest(1), fields: [field])
+        let set = SetFields(id: HashedID(handle(1), digest(1)), fields: [field])
         #expect(machine.apply(.setFields(set)) == .version(2))
         #expect(lock(3, waits: false) == .lockHeld(until: .test(10_000)))
         let rotate = rotation(of: 1, to: 2, grace: Milliseconds(1_000))

@@ -17,7 +17,7 @@ struct ParentTests {
         lifetime: UInt64 = 10_000_000
     ) -> Command {
         var create = login(number, subject, idle: 0, lifetime: lifetime)
-        create.parent = ParentID(handle: handle(parent), digest: digest(parent))
+        create.parent = HashedID(handle(parent), digest(parent))
         return .create(create)
     }
 

@@ -179,8 +179,7 @@ struct RefreshTests {
         var policy = SessionPolicy(name: bytes("web"), revision: 1)
         policy.countsOwnSessions = true
         let bind = BindSession(
-            handle: handle(1),
-            digest: digest(1),
+            id: HashedID(handle(1), digest(1)),
             key: digest(9),
             nextID: digest(2),
             token: first,
@@ -255,7 +254,7 @@ struct RefreshTests {
             machine.apply(.rotate(rotation(of: 0, to: 7, grace: .zero)))
                 == .refused(.hasRefreshToken)
         )
-        let renew = RenewSession(handle: handle(0), digest: digest(0), idle: nil, lifetime: nil)
+        let renew = RenewSession(id: HashedID(handle(0), digest(0)), idle: nil, lifetime: nil)
         #expect(machine.apply(.renew(renew)) == .refused(.hasRefreshToken))
         let deadline = machine.session(handle(0))?.deadline
         machine.at(15 * minute - 1)
@@ -268,7 +267,7 @@ struct RefreshTests {
         machine.at(15 * minute)
         #expect(status(0) == .expired && use(0).canRefresh)
         #expect(
-            machine.apply(.takeField(TakeField(handle: handle(0), digest: digest(0), name: [])))
+            machine.apply(.takeField(TakeField(id: HashedID(handle(0), digest(0)), name: [])))
                 == .ended(.expired)
         )
         machine.at(1_441 * minute)
@@ -423,7 +422,7 @@ extension CommandSource {
             ])
         case (.oldCall, 3):
             return .handOver(
-                HandOver(handle: handle(number), digest: digest(number), login: handle(1))
+                HandOver(id: HashedID(handle(number), digest(number)), login: handle(1))
             )
         case (.oldCall, 4): return .adopt(AdoptFields(handle: handle(number), fields: [field]))
         case (.oldCall, 5):

@@ -1,6 +1,7 @@
 // Rotation: the session continues under a new id.
 
 import Bytes
+import StateInvariants
 import Testing
 
 @testable import Keyspace
@@ -120,7 +121,7 @@ struct RotationTests {
         var machine = machine()
         _ = machine.apply(rotate(1, to: 2))
         let field = SessionField(name: bytes("cart"), value: bytes("4 books"))
-        let set = SetFields(handle: handle(1), digest: digest(1), fields: [field])
+        let set = SetFields(id: HashedID(handle(1), digest(1)), fields: [field])
         #expect(machine.apply(.setFields(set)) == .version(2))
         machine.at(20_000)
         #expect(machine.apply(.touch([handle(1)])) == .touched(1))
@@ -172,8 +173,7 @@ struct RotationTests {
     func stranger() {
         var machine = machine()
         let renew = RenewSession(
-            handle: handle(1),
-            digest: digest(1),
+            id: HashedID(handle(1), digest(1)),
             idle: Milliseconds(16_000),
             lifetime: nil
         )
@@ -255,8 +255,7 @@ struct RotationTests {
     func renewed() {
         var machine = machine()
         let short = RenewSession(
-            handle: handle(1),
-            digest: digest(1),
+            id: HashedID(handle(1), digest(1)),
             idle: .zero,
             lifetime: Milliseconds(1_000_000)
         )
@@ -264,8 +263,7 @@ struct RotationTests {
         for number in 1...3 { _ = machine.apply(rotate(number, to: number + 1)) }
         machine.at(900_000)
         let long = RenewSession(
-            handle: handle(4),
-            digest: digest(4),
+            id: HashedID(handle(4), digest(4)),
             idle: nil,
             lifetime: Milliseconds(5_000_000)
         )

@@ -98,7 +98,7 @@ struct SafeDefaultTests {
         create.fields = [SessionField(name: bytes("role"), value: bytes("admin"))]
         _ = machine.apply(.create(create))
         let outcome = machine.apply(
-            .handOver(HandOver(handle: handle(1), digest: digest(1), login: handle(2)))
+            .handOver(HandOver(id: HashedID(handle(1), digest(1)), login: handle(2)))
         )
         #expect(outcome == (passes ? .handedOver(create.fields) : .ended(.revoked)))
         #expect(machine.status(1) == .revoked)

@@ -172,10 +172,10 @@ struct SessionCommandTests {
     mutating func renew() {
         _ = apply(.create(login(1, "alice")))
         machine.at(500_000)
-        let wrong = RenewSession(handle: handle(1), digest: digest(2), idle: nil, lifetime: nil)
+        let wrong = RenewSession(id: HashedID(handle(1), digest(2)), idle: nil, lifetime: nil)
         #expect(apply(.renew(wrong)) == .sessionNotFound)
         #expect(view(1)?.lastTouch == .test(0))
-        var renew = RenewSession(handle: handle(1), digest: digest(1), idle: nil, lifetime: nil)
+        var renew = RenewSession(id: HashedID(handle(1), digest(1)), idle: nil, lifetime: nil)
         guard case .renewed(let kept) = apply(.renew(renew)) else {
             Issue.record("not renewed")
             return
@@ -194,7 +194,7 @@ struct SessionCommandTests {
         #expect(apply(.renew(renew)) == .refused(.zeroLifetime))
         machine.at(501_000)
         #expect(apply(.renew(renew)) == .ended(.expired))
-        renew.handle = handle(9)
+        renew.id.handle = handle(9)
         #expect(apply(.renew(renew)) == .sessionNotFound)
     }
 
@@ -252,7 +252,7 @@ struct SessionCommandTests {
         other.digest = digest(2)
         #expect(apply(.create(other)) == .handleTaken)
         #expect(apply(.touch([handle(1)])) == .touched(0))
-        let renew = RenewSession(handle: handle(1), digest: digest(1), idle: nil, lifetime: nil)
+        let renew = RenewSession(id: HashedID(handle(1), digest(1)), idle: nil, lifetime: nil)
         #expect(apply(.renew(renew)) == .ended(.revoked))
         #expect(machine.status(1) == .revoked)
     }

@@ -64,7 +64,7 @@ struct StricterRequestTests {
         let first = login(1, "alice")
         let outcome = machine.apply(.create(first))
         #expect(machine.apply(.create(first)) == outcome)
-        let renew = RenewSession(handle: handle(1), digest: digest(1), idle: .zero, lifetime: nil)
+        let renew = RenewSession(id: HashedID(handle(1), digest(1)), idle: .zero, lifetime: nil)
         _ = machine.apply(.renew(renew))
         #expect(machine.apply(.create(first)) != .handleTaken)
         let changes: [(inout CreateSession) -> Void] = [

@@ -120,9 +120,9 @@ struct PlainMachine {
         case .rotate(let rotate): return apply(rotate)
         case .lock(let lock):
             guard lock.lease > .zero else { return .refused(.zeroLifetime) }
-            return onLive(lock.handle, lock.digest) { $0.lock(lock, $1) }
+            return onLive(lock.id.handle, lock.id.digest) { $0.lock(lock, $1) }
         case .unlock(let unlock):
-            return onLive(unlock.handle, unlock.digest) { $0.unlock(unlock.fence, $1) }
+            return onLive(unlock.id.handle, unlock.id.digest) { $0.unlock(unlock.fence, $1) }
         case .touch(let handles): return .touched(handles.count { touch($0) })
         case .renew(let renew): return apply(renew)
         case .revoke(let revoke):
@@ -136,11 +136,11 @@ struct PlainMachine {
             let handles = list(all.subject).map(\.create.handle).filter { $0 != kept }
             return .revoked(handles.count { end($0, all.note) })
         case .setFields(let set):
-            return change(set.handle, set.digest, set.request) { $0.set(set) }
+            return change(set.id.handle, set.id.digest, set.request) { $0.set(set) }
         case .unsetFields(let unset):
-            return change(unset.handle, unset.digest, unset.request) { $0.unset(unset) }
+            return change(unset.id.handle, unset.id.digest, unset.request) { $0.unset(unset) }
         case .takeField(let take):
-            return change(take.handle, take.digest, take.request) { $0.take(take) }
+            return change(take.id.handle, take.id.digest, take.request) { $0.take(take) }
         case .oldCall(let call): return .reply(reply(to: call))
         case .call, .transaction, .script, .keepTogether, .sessionKeys, .trim, .bind, .visit,
             .forget:
@@ -152,9 +152,9 @@ struct PlainMachine {
             for misuse in misuses { report(misuse) }
             return .ok
         case .challenge(let request):
-            return onLive(request.handle, request.digest) { _, _ in .refused(.noDeviceKey) }
+            return onLive(request.id.handle, request.id.digest) { _, _ in .refused(.noDeviceKey) }
         case .prove(let proof):
-            return onLive(proof.handle, proof.digest) { _, _ in .refused(.noDeviceKey) }
+            return onLive(proof.id.handle, proof.id.digest) { _, _ in .refused(.noDeviceKey) }
         case .setPolicy(let policy): return set(policy)
         case .endPolicy(let end):
             guard policy(end.name) != nil else { return .refused(.unknownPolicy) }
@@ -241,7 +241,7 @@ extension PlainMachine {
 
     private mutating func apply(_ renew: RenewSession) -> Outcome {
         let policies = policies
-        let outcome = onLive(renew.handle, renew.digest) { session, time in
+        let outcome = onLive(renew.id.handle, renew.id.digest) { session, time in
             guard renew.lifetime != .zero else { return .refused(.zeroLifetime) }
             let policy = policies[Self.name(session.create.policy)]
             session.lastTouch = time

@@ -1,4 +1,5 @@
 import Bytes
+import StateInvariants
 import TestKit
 
 @testable import Keyspace
@@ -172,7 +173,7 @@ struct CommandSource {
             let number = random.below(names)
             let fence = UInt64(random.below(4))
             return .unlock(
-                UnlockSession(handle: handle(number), digest: digest(number), fence: fence)
+                UnlockSession(id: HashedID(handle(number), digest(number)), fence: fence)
             )
         case 20, 21, 22: return .rotate(rotate())
         case 14, 15, 16: return .setFields(setFields())
@@ -266,19 +267,18 @@ struct CommandSource {
         let (handle, digest) = (handle(number), digest(number))
         guard random.below(2) == 0 else {
             return .prove(
-                ProveSession(handle: handle, digest: digest, challenge: challenge, key: digest)
+                ProveSession(id: HashedID(handle, digest), challenge: challenge, key: digest)
             )
         }
         return .challenge(
-            ChallengeSession(handle: handle, digest: digest, challenge: challenge)
+            ChallengeSession(id: HashedID(handle, digest), challenge: challenge)
         )
     }
 
     private mutating func renew() -> RenewSession {
         let number = random.below(names)
         return RenewSession(
-            handle: handle(number),
-            digest: digest(random.below(8) == 0 ? number + 1 : number),
+            id: HashedID(handle(number), digest(random.below(8) == 0 ? number + 1 : number)),
             idle: random.below(2) == 0 ? nil : Milliseconds(UInt64(random.below(4)) * 10_000),
             lifetime: random.below(2) == 0 ? nil : Milliseconds(UInt64(random.below(4)) * 40_000)
         )
@@ -323,8 +323,7 @@ struct CommandSource {
     private mutating func lock() -> LockSession {
         let number = random.below(names)
         return LockSession(
-            handle: handle(number),
-            digest: digest(random.below(8) == 0 ? number + 1 : number),
+            id: HashedID(handle(number), digest(random.below(8) == 0 ? number + 1 : number)),
             request: RequestID(rawValue: 1_000 + UInt64(random.below(4))) ?? .one,
             lease: Milliseconds(UInt64(random.below(4)) * 3_000),
             waits: random.below(2) == 0
@@ -341,8 +340,7 @@ struct CommandSource {
     private mutating func setFields() -> SetFields {
         let number = random.below(names)
         var set = SetFields(
-            handle: handle(number),
-            digest: digest(random.below(8) == 0 ? number + 1 : number),
+            id: HashedID(handle(number), digest(random.below(8) == 0 ? number + 1 : number)),
             fields: (0..<random.below(4)).map { _ in
                 SessionField(name: fieldName(), value: random.bytes(random.below(20))[...])
             }
@@ -355,8 +353,7 @@ struct CommandSource {
     private mutating func unsetFields() -> UnsetFields {
         let number = random.below(names)
         var unset = UnsetFields(
-            handle: handle(number),
-            digest: digest(random.below(8) == 0 ? number + 1 : number),
+            id: HashedID(handle(number), digest(random.below(8) == 0 ? number + 1 : number)),
             names: (0..<random.below(3)).map { _ in fieldName() }
         )
         unset.request = request(1)
@@ -366,8 +363,7 @@ struct CommandSource {
     private mutating func takeField() -> TakeField {
         let number = random.below(names)
         var take = TakeField(
-            handle: handle(number),
-            digest: digest(random.below(8) == 0 ? number + 1 : number),
+            id: HashedID(handle(number), digest(random.below(8) == 0 ? number + 1 : number)),
             name: fieldName()
         )
         take.request = request(2)

@@ -50,7 +50,7 @@ enum Step {
     /// Starts writing a snapshot of the state machine.
     case cut(SnapshotCapture)
     case fetch(SnapshotFetch)
-    case storeChunk(ReceivedChunk)
+    case storeChunk(SnapshotChunk)
 }
 
 /// The volatile part of a node. It works in turns: a turn is one iteration of its event loop.

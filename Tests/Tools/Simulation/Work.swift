@@ -238,8 +238,7 @@ extension Work {
         case .renew(let session, let idle, let life):
             return .renew(
                 RenewSession(
-                    handle: handle(session),
-                    digest: digest(session),
+                    id: HashedID(handle(session), digest(session)),
                     idle: idle.map(milliseconds),
                     lifetime: life.map(milliseconds)
                 )
@@ -258,20 +257,12 @@ extension Work {
             )
         case .set(let session, let request, let ifVersion):
             let field = SessionField(name: fieldName, value: value(request, bytes: 0))
-            var set = SetFields(
-                handle: handle(session),
-                digest: digest(session),
-                fields: [field]
-            )
+            var set = SetFields(id: HashedID(handle(session), digest(session)), fields: [field])
             set.request = RequestID(rawValue: request)
             set.ifVersion = ifVersion
             return .setFields(set)
         case .take(let session, let request):
-            var take = TakeField(
-                handle: handle(session),
-                digest: digest(session),
-                name: fieldName
-            )
+            var take = TakeField(id: HashedID(handle(session), digest(session)), name: fieldName)
             take.request = RequestID(rawValue: request)
             return .takeField(take)
         case .revokeAll(let except):

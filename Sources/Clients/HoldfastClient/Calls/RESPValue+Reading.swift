@@ -9,7 +9,6 @@ extension RESPValue {
         switch self {
         case .status(let text): text
         case .bulk(let bytes): String(decoding: bytes, as: UTF8.self)
-        case .verbatim(format: _, let bytes): String(decoding: bytes, as: UTF8.self)
         default: nil
         }
     }
@@ -28,7 +27,6 @@ extension RESPValue {
     var bytes: [UInt8]? {
         switch self {
         case .bulk(let bytes): Array(bytes)
-        case .verbatim(format: _, let bytes): bytes
         case .status(let text): Array(text.utf8)
         default: nil
         }

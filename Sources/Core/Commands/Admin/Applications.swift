@@ -25,72 +25,54 @@ extension CommandTable {
         .init(
             "HOLDFAST APPS subcommand [argument...]",
             "Manages the applications of the cluster.",
-            .admin,
-            .cluster,
-            .report
+            .admin
         ),
         .init(
             "HOLDFAST APPS LIST",
             "Lists the applications and the databases, with what they store.",
             .monitor,
-            .cluster,
-            .report,
             { _ in { _ in .multiGroup(.applications(.list)) } }
         ),
         .init(
             "HOLDFAST APPS ADD name \(settings)",
             "Adds an application. The list has numbers, separated by commas. The users move to it.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.changeApplication
         ),
         .init(
             "HOLDFAST APPS SET name \(settings) [FORCE]",
             "Changes an application's databases, or its limit; 0 means none.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.changeApplication
         ),
         .init(
             "HOLDFAST APPS EMPTY name",
             "Ends the sessions of an application, and deletes its keys.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.emptyApplication
         ),
         .init(
             "HOLDFAST APPS REMOVE name",
             "Removes an application that has no users, sessions or keys.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.removeApplication
         ),
         .init(
             "HOLDFAST APPS HAS name list",
             "Returns 1 if the application has exactly these databases at this node.",
             .node,
-            .cluster,
-            .report,
             RequestReader.hasStep
         ),
         .init(
             "HOLDFAST APPS USAGE slot",
             "Returns what one group stores of each application.",
             .node,
-            .cluster,
-            .report,
             RequestReader.usageStep
         ),
         .init(
             "HOLDFAST APPS SWEEP slot number position",
             "Ends some sessions of an application in one group.",
             .node,
-            .cluster,
-            .report,
             RequestReader.endStep
         ),
     ]

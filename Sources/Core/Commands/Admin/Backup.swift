@@ -32,56 +32,42 @@ extension CommandTable {
         CommandRow(
             "HOLDFAST BACKUP subcommand [argument...]",
             "Takes and downloads snapshots for a backup.",
-            .admin,
-            .cluster,
-            .report
+            .admin
         ),
         CommandRow(
             "HOLDFAST BACKUP CUT group",
             "Returns the term and index of a current snapshot.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.cutBackup
         ),
         CommandRow(
             "HOLDFAST BACKUP READ group term index offset [tag]",
             "Returns a snapshot's size, its tag, and the chunk at an offset.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.readBackup
         ),
         CommandRow(
             "HOLDFAST BACKUP DONE",
             "Records that a backup is complete, for the metric of its age.",
             .admin,
-            .cluster,
-            .report,
             local: .backup(.done)
         ),
         CommandRow(
             "HOLDFAST BACKUP LOG group term index",
             "Returns sealed entries after this one, as far as the leader has them.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.readLog
         ),
         CommandRow(
             "HOLDFAST BACKUP SETTINGS",
             "Returns a checksum of the configuration and the keys, and the sealed configuration.",
             .admin,
-            .cluster,
-            .report,
             local: .backup(.settings)
         ),
         CommandRow(
             "HOLDFAST BACKUP CURRENT",
             "Reports to this node that the followed backup is current, for the metric of its age.",
             .admin,
-            .cluster,
-            .report,
             local: .backup(.current)
         ),
     ].map { $0.with(.servesBackup) }

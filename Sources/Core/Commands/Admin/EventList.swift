@@ -11,8 +11,6 @@ extension CommandTable {
             "HOLDFAST RECENT slot",
             "Returns the newest events of one group, for the dashboard.",
             .node,
-            .cluster,
-            .report,
             RequestReader.recentEvents
         )
     ]

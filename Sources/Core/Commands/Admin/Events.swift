@@ -15,8 +15,7 @@ extension CommandTable {
             "SESSION EVENTS * [AFTER cursor] [COUNT count] [SLOT slot]",
             "Returns the events of sessions after a cursor.",
             .app,
-            .sessions,
-            .report,
+            tariff: .report,
             RequestReader.events
         )
     ]
@@ -26,16 +25,13 @@ extension CommandTable {
             "HOLDFAST EVENTS [AFTER cursor] [COUNT count] [ONLY SESSIONS] [SLOT slot]",
             "Returns the events of all applications and of administration after a cursor.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.allEvents
         ),
         .init(
             "HOLDFAST LOG command",
             "Records an administrative change or event.",
             .node,
-            .cluster,
-            .commands,
+            tariff: .commands,
             RequestReader.logEvent
         ),
     ]

@@ -13,7 +13,6 @@ package enum MembersCommand: Hashable, Sendable {
     case place(group: UInt16, leader: UInt64, voters: Set<UInt64>, learners: Set<UInt64>)
 }
 
-/// The role of a new member.
 package enum NewMemberRole: Hashable, Sendable {
     /// The node becomes a voter once it has caught up, replacing another node if one is named.
     case voter(replacing: UInt64?)
@@ -26,48 +25,36 @@ extension CommandTable {
         .init(
             "HOLDFAST MEMBERS subcommand [argument...]",
             "Lists and changes the members of the shard groups.",
-            .admin,
-            .cluster,
-            .report
+            .admin
         ),
         .init(
             "HOLDFAST MEMBERS LIST",
             "Lists the members of each group.",
             .monitor,
-            .cluster,
-            .report,
             local: .members(.list)
         ).with(.servesBackup),
         .init(
             "HOLDFAST MEMBERS ADD group id contact [LEARNER|REPLACES id]",
             "Adds a node to a group.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.addMember
         ),
         .init(
             "HOLDFAST MEMBERS PROMOTE group id",
             "Makes a learner a voter.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.promoteMember
         ),
         .init(
             "HOLDFAST MEMBERS REMOVE group id",
             "Removes a node from a group.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.removeMember
         ),
         .init(
             "HOLDFAST MEMBERS PLACE group leader voter [voter...] [LEARNERS id...]",
             "Sets all members of a group, and its preferred leader.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.placeMembers
         ),
     ]

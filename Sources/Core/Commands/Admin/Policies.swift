@@ -76,10 +76,8 @@ package enum PolicyCommand: Sendable {
         for list in lists {
             guard case .array(let policies) = list else { return nil }
             for policy in policies {
-                guard case .map(let pairs) = policy,
-                    case .bulk(let name)? = pairs.first(where: { $0.hasKey("name") })?.value,
-                    case .integer(let revision)? = pairs.first(where: { $0.hasKey("revision") })?
-                        .value
+                guard case .map(let pairs) = policy, case .bulk(let name)? = policy["name"],
+                    case .integer(let revision)? = policy["revision"]
                 else { return nil }
                 guard let previous = newest[name], previous.revision >= revision else {
                     newest[name] = (revision, pairs, 1)
@@ -104,13 +102,7 @@ package enum PolicyCommand: Sendable {
 
 extension CommandTable {
     static let policies: [CommandRow] = [
-        .init(
-            "HOLDFAST POLICY subcommand [argument...]",
-            "Manages session policies.",
-            .admin,
-            .cluster,
-            .report
-        ),
+        .init("HOLDFAST POLICY subcommand [argument...]", "Manages session policies.", .admin),
         .init(
             """
             HOLDFAST POLICY SET name [IDLE seconds] [TTL seconds] [MAX count <EVICT|REJECT>] \
@@ -122,32 +114,24 @@ extension CommandTable {
             """,
             "Creates or replaces a policy.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.setPolicy
         ),
         .init(
             "HOLDFAST POLICY END name [REASON text] [BY actor] [REQ number] [SLOT slot]",
             "Ends all sessions of a policy.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.endPolicy
         ),
         .init(
             "HOLDFAST POLICY PREVIEW name [option...] [SLOT slot]",
             "Estimates a policy's sessions, and how many a SET with these options would end.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.previewPolicy
         ),
         .init(
             "HOLDFAST POLICY LIST [SLOT slot]",
             "Lists the policies.",
             .monitor,
-            .cluster,
-            .report,
             RequestReader.listPolicies
         ),
     ]

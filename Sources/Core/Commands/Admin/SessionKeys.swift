@@ -88,9 +88,7 @@ extension CommandTable {
         .init(
             "HOLDFAST SESSION-KEYS subcommand [argument...]",
             "Manages the rules that say which keys are sessions.",
-            .admin,
-            .cluster,
-            .report
+            .admin
         ),
         .init(
             "HOLDFAST SESSION-KEYS ADD prefix [DB number] [REMEMBER seconds] [EXCEPT suffix] "
@@ -98,24 +96,18 @@ extension CommandTable {
             "Makes the deletion of keys with a prefix final, or updates that rule. REMEMBER 0 "
                 + "exempts them.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.addSessionKeys
         ),
         .init(
             "HOLDFAST SESSION-KEYS REMOVE prefix [DB number] [SLOT slot]",
             "Removes a rule with its marks, and returns whether it existed.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.removeSessionKeys
         ),
         .init(
             "HOLDFAST SESSION-KEYS LIST [SLOT slot]",
             "Lists the rules, with the numbers of their keys, marks and prevented writes.",
             .monitor,
-            .cluster,
-            .report,
             RequestReader.listSessionKeys
         ),
     ]

@@ -13,32 +13,24 @@ extension CommandTable {
         .init(
             "HOLDFAST UPGRADE subcommand [argument...]",
             "Reports and raises the cluster's format.",
-            .admin,
-            .cluster,
-            .report
+            .admin
         ),
         .init(
             "HOLDFAST UPGRADE STATUS",
             "Returns the formats of this node's groups, and the highest that it supports.",
             .monitor,
-            .cluster,
-            .report,
             local: .upgradeStatus
         ),
         .init(
             "HOLDFAST UPGRADE HOLD",
             "Keeps the format from rising by itself, until FINALIZE.",
             .admin,
-            .cluster,
-            .report,
             local: .holdUpgrade
         ),
         .init(
             "HOLDFAST UPGRADE FINALIZE [LEVEL level] [SLOT slot]",
             "Raises the format of all groups, by default to the latest.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.finalizeUpgrade
         ),
     ]

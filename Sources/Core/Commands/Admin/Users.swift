@@ -28,24 +28,18 @@ extension CommandTable {
         .init(
             "HOLDFAST USERS subcommand [argument...]",
             "Manages the users of the cluster.",
-            .admin,
-            .cluster,
-            .report
+            .admin
         ),
         .init(
             "HOLDFAST USERS LIST [SLOT slot]",
             "Lists the users.",
             .monitor,
-            .cluster,
-            .report,
             RequestReader.listUsers
         ),
         .init(
             "HOLDFAST USERS ADD name role verifier [APP name]",
             "Adds a user.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.addUser
         ),
         .init(
@@ -53,56 +47,42 @@ extension CommandTable {
                 + "[SLOT slot]",
             "Changes a user's role, state or password.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.changeUser
         ),
         .init(
             "HOLDFAST USERS MOVE name application",
             "Lets a user belong to another application.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.moveUser
         ),
         .init(
             "HOLDFAST USERS REMOVE name [SLOT slot]",
             "Removes a user.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.removeUser
         ),
         .init(
             "HOLDFAST USERS PASSWORD name <ADD verifier|DISCARD <OLD|NEW>>",
             "Adds a second password, or discards one of two.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.changePassword
         ),
         .init(
             "HOLDFAST USERS SALT name",
             "Returns the salt of a user's password.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.readSalt
         ),
         .init(
             "HOLDFAST USERS MATCH name verifier",
             "Returns 1 if the user has this verifier.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.matchVerifier
         ),
         .init(
             "HOLDFAST USERS REPLACED name [verifier]",
             "Returns the salts of a user's replaced passwords, or 1 if one had this verifier.",
             .admin,
-            .cluster,
-            .report,
             RequestReader.readReplaced
         ),
     ]

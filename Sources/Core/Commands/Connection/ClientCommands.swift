@@ -38,71 +38,22 @@ extension CommandTable {
             "CLIENT subcommand [argument...]",
             "Describes and names client connections.",
             .user,
-            .connection,
-            .arguments
+            scope: .connection,
+            tariff: .arguments
         ),
-        .init(
-            "CLIENT ID",
-            "Returns the connection's id.",
-            .user,
-            .connection,
-            .arguments,
-            local: .client(.id)
-        ),
-        .init(
-            "CLIENT GETNAME",
-            "Returns the connection's name.",
-            .user,
-            .connection,
-            .arguments,
-            local: .client(.name)
-        ),
-        .init(
-            "CLIENT SETNAME name",
-            "Names the connection.",
-            .user,
-            .connection,
-            .arguments,
-            RequestReader.clientSetName
-        ),
-        .init(
-            "CLIENT SETINFO attribute value",
-            "Has no effect.",
-            .user,
-            .connection,
-            .arguments,
-            local: .reply(.ok)
-        ),
-        .init(
-            "CLIENT NO-EVICT <ON|OFF>",
-            "Has no effect.",
-            .user,
-            .connection,
-            .arguments,
-            local: .reply(.ok)
-        ),
-        .init(
-            "CLIENT NO-TOUCH <ON|OFF>",
-            "Has no effect.",
-            .user,
-            .connection,
-            .arguments,
-            local: .reply(.ok)
-        ),
-        .init(
-            "CLIENT INFO",
-            "Describes the connection.",
-            .user,
-            .connection,
-            .arguments,
-            local: .client(.info)
-        ),
+        .init("CLIENT ID", "Returns the connection's id.", .user, local: .client(.id)),
+        .init("CLIENT GETNAME", "Returns the connection's name.", .user, local: .client(.name)),
+        .init("CLIENT SETNAME name", "Names the connection.", .user, RequestReader.clientSetName),
+        .init("CLIENT SETINFO attribute value", "Has no effect.", .user, local: .reply(.ok)),
+        .init("CLIENT NO-EVICT <ON|OFF>", "Has no effect.", .user, local: .reply(.ok)),
+        .init("CLIENT NO-TOUCH <ON|OFF>", "Has no effect.", .user, local: .reply(.ok)),
+        .init("CLIENT INFO", "Describes the connection.", .user, local: .client(.info)),
         .init(
             "CLIENT LIST [TYPE type] [ID id...]",
             "Describes this node's connections; to a user of an application, only that one's.",
             .user,
-            .application,
-            .report,
+            scope: .application,
+            tariff: .report,
             RequestReader.listClients
         ),
         .init(
@@ -110,8 +61,8 @@ extension CommandTable {
             "Closes connections of this node by ID, TYPE, USER, ADDR, LADDR, MAXAGE and SKIPME. "
                 + "The role `app` reaches only those of its own user.",
             .app,
-            .application,
-            .report,
+            scope: .application,
+            tariff: .report,
             RequestReader.killClients
         ),
     ]

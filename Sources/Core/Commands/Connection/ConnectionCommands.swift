@@ -9,8 +9,8 @@ extension CommandTable {
             "PING [message]",
             "Returns PONG, or the given message.",
             .user,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             RequestReader.ping,
             flags: "fast"
         ).with([.runsInScripts, .pings]),
@@ -18,8 +18,8 @@ extension CommandTable {
             "ECHO message",
             "Returns the given message.",
             .user,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             RequestReader.echo,
             flags: "fast"
         ).with(.runsInScripts),
@@ -28,8 +28,8 @@ extension CommandTable {
             "Describes the server, and optionally selects the protocol and logs in. "
                 + "With APP an operator works in another application than the default one.",
             .anyone,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             RequestReader.hello,
             flags: "fast"
         ),
@@ -37,8 +37,8 @@ extension CommandTable {
             "SELECT database",
             "Selects one of the databases 0 to 15. In an application, 0 means its first.",
             .user,
-            .application,
-            .arguments,
+            scope: .application,
+            tariff: .arguments,
             RequestReader.select,
             flags: "fast"
         ).with(.runsInScripts),
@@ -46,8 +46,8 @@ extension CommandTable {
             "AUTH [user] password",
             "Logs the connection in as a user.",
             .anyone,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             RequestReader.auth,
             flags: "fast"
         ),
@@ -55,39 +55,36 @@ extension CommandTable {
             "ACL subcommand [argument...]",
             "Lists the users, or returns the user of the connection.",
             .user,
-            .connection,
-            .report
+            scope: .connection,
+            tariff: .report
         ),
         .init(
             "ACL WHOAMI",
             "Returns the connection's user.",
             .user,
-            .connection,
-            .arguments,
+            tariff: .arguments,
             local: .client(.user)
         ),
         .init(
             "ACL USERS",
             "Lists the names of the users.",
             .monitor,
-            .cluster,
-            .report,
+            scope: .cluster,
             local: .users(.names)
         ),
         .init(
             "ACL LIST",
             "Lists the users with their roles.",
             .monitor,
-            .cluster,
-            .report,
+            scope: .cluster,
             local: .users(.rules)
         ),
         .init(
             "QUIT [argument...]",
             "Closes the connection.",
             .anyone,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             local: .quit,
             flags: "fast"
         ),
@@ -95,8 +92,8 @@ extension CommandTable {
             "RESET",
             "Logs the connection out, and makes it like a new one.",
             .anyone,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             local: .reset,
             flags: "fast"
         ),
@@ -107,8 +104,8 @@ extension CommandTable {
             "INFO [section...]",
             "Returns the state and the statistics of this node.",
             .user,
-            .application,
-            .report,
+            scope: .application,
+            tariff: .report,
             RequestReader.info,
             flags: "loading stale"
         ),
@@ -116,136 +113,96 @@ extension CommandTable {
             "COMMAND [subcommand [argument...]]",
             "Describes the supported commands.",
             .user,
-            .connection,
-            .report,
+            scope: .connection,
+            tariff: .report,
             local: .command(.all),
             flags: "loading stale"
         ),
-        .init(
-            "COMMAND COUNT",
-            "Returns the number of commands.",
-            .user,
-            .connection,
-            .report,
-            local: .command(.count)
-        ),
+        .init("COMMAND COUNT", "Returns the number of commands.", .user, local: .command(.count)),
         .init(
             "COMMAND DOCS [name...]",
             "Returns summaries and arguments.",
             .user,
-            .connection,
-            .report,
             RequestReader.commandDocs
         ),
         .init(
             "COMMAND INFO [name...]",
             "Returns arities, flags and keys.",
             .user,
-            .connection,
-            .report,
             RequestReader.commandInfo
         ),
-        .init(
-            "COMMAND LIST",
-            "Lists the names of the commands.",
-            .user,
-            .connection,
-            .report,
-            local: .command(.list)
-        ),
+        .init("COMMAND LIST", "Lists the names of the commands.", .user, local: .command(.list)),
         .init(
             "CONFIG subcommand [argument...]",
             "Returns settings under their Redis names.",
             .user,
-            .shared,
-            .report,
+            scope: .shared,
+            tariff: .report,
             flags: "admin loading"
         ),
         .init(
             "CONFIG GET pattern...",
             "Returns the settings that match.",
             .user,
-            .shared,
-            .report,
             RequestReader.configGet
         ),
         .init(
             "CONFIG SET <setting value>...",
             "Accepts a value of notify-keyspace-events within the fixed 'Egx'; changes nothing.",
             .user,
-            .shared,
-            .arguments,
+            tariff: .arguments,
             RequestReader.configSet
         ),
         .init(
             "SLOWLOG subcommand [argument...]",
             "Reads or clears this node's log of slow requests.",
             .user,
-            .application,
-            .report,
+            scope: .application,
+            tariff: .report,
             flags: "loading stale"
         ),
         .init(
             "SLOWLOG GET [count]",
             "Returns slow requests, without their arguments.",
             .user,
-            .application,
-            .report,
             RequestReader.slowLog
         ),
-        .init(
-            "SLOWLOG LEN",
-            "Returns the number of entries.",
-            .user,
-            .application,
-            .report,
-            local: .slowLog(.count)
-        ),
+        .init("SLOWLOG LEN", "Returns the number of entries.", .user, local: .slowLog(.count)),
         .init(
             "SLOWLOG RESET",
             "Removes all entries.",
             .admin,
-            .cluster,
-            .report,
+            scope: .cluster,
             local: .slowLog(.reset)
         ),
         .init(
             "LATENCY subcommand [argument...]",
             "Returns the latency statistics of this node.",
             .user,
-            .shared,
-            .report,
+            scope: .shared,
+            tariff: .report,
             flags: "loading stale"
         ),
-        .init(
-            "LATENCY LATEST",
-            "Returns an empty list.",
-            .user,
-            .shared,
-            .report,
-            local: .reply(.array([]))
-        ),
+        .init("LATENCY LATEST", "Returns an empty list.", .user, local: .reply(.array([]))),
         .init(
             "LATENCY HISTOGRAM [name...]",
             "Returns the latencies of commands.",
             .user,
-            .shared,
-            .report,
             RequestReader.latencyHistogram
         ),
         .init(
             "MEMORY subcommand [argument...]",
             "Returns the memory of a key.",
             .app,
-            .connection,
-            .arguments
+            scope: .connection,
+            tariff: .arguments
         ),
         .init(
             "ROLE",
             "Returns 'master' on every node, whichever shard groups it leads.",
             .user,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             local: .reply(.array([.text("master"), .integer(0), .array([])])),
             flags: "fast"
         ),
@@ -253,8 +210,8 @@ extension CommandTable {
             "TIME",
             "Returns the Unix time in seconds and microseconds.",
             .user,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             local: .time,
             flags: "fast"
         ).with(.runsInScripts),
@@ -265,64 +222,39 @@ extension CommandTable {
             "CLUSTER subcommand [argument...]",
             "Describes the cluster's nodes and slots in the formats of Redis Cluster.",
             .user,
-            .shared,
-            .report,
+            scope: .shared,
+            tariff: .report,
             flags: "stale"
         ),
-        .init(
-            "CLUSTER SLOTS",
-            "Lists the slots of each leader.",
-            .user,
-            .shared,
-            .report,
-            local: .cluster(.slots)
-        ),
-        .init(
-            "CLUSTER SHARDS",
-            "Lists each leader as a shard.",
-            .user,
-            .shared,
-            .report,
-            local: .cluster(.shards)
-        ),
-        .init(
-            "CLUSTER NODES",
-            "Lists the leaders and this node.",
-            .user,
-            .shared,
-            .report,
-            local: .cluster(.nodes)
-        ),
+        .init("CLUSTER SLOTS", "Lists the slots of each leader.", .user, local: .cluster(.slots)),
+        .init("CLUSTER SHARDS", "Lists each leader as a shard.", .user, local: .cluster(.shards)),
+        .init("CLUSTER NODES", "Lists the leaders and this node.", .user, local: .cluster(.nodes)),
         .init(
             "CLUSTER INFO",
             "Reports whether all slots have leaders.",
             .user,
-            .shared,
-            .report,
             local: .cluster(.info)
         ),
         .init(
             "CLUSTER MYID",
             "Returns this node's id.",
             .user,
-            .shared,
-            .arguments,
+            tariff: .arguments,
             local: .cluster(.myID)
         ),
         .init(
             "CLUSTER KEYSLOT text",
             "Returns the hash slot of a key.",
             .user,
-            .shared,
-            .arguments,
+            tariff: .arguments,
             RequestReader.keySlot
         ),
         .init(
             "READONLY",
             "Has no effect, because reads always return current data.",
             .user,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             local: .reply(.ok),
             flags: "fast"
         ),
@@ -330,8 +262,8 @@ extension CommandTable {
             "READWRITE",
             "Has no effect, because reads always return current data.",
             .user,
-            .connection,
-            .arguments,
+            scope: .connection,
+            tariff: .arguments,
             local: .reply(.ok),
             flags: "fast"
         ),

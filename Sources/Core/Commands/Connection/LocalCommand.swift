@@ -22,16 +22,13 @@ package enum LocalCommand: Sendable {
     case time
     case cluster(ClusterQuery)
     case members(MembersCommand)
-    /// `HOLDFAST UPGRADE STATUS`.
     case upgradeStatus
-    /// `HOLDFAST UPGRADE HOLD`.
     case holdUpgrade
     case backup(BackupCommand)
     case authenticate(Credentials)
     /// `HOLDFAST NONCE`: returns the nonce that nodes and the CLI use to prove that they hold the
     /// cluster's keys.
     case nonce
-    /// `HOLDFAST PULSE`.
     case pulse
     /// `HOLDFAST FROM`, with the id of a node.
     case forwardingNode(UInt64)
@@ -39,7 +36,6 @@ package enum LocalCommand: Sendable {
     /// The salt of a user's password.
     case salt(user: [UInt8])
     case slowLog(SlowLogCommand)
-    /// `HOLDFAST REPORT`.
     case report
     /// `HOLDFAST STOPPING`, or `HOLDFAST STAYING`.
     case announceStop(Bool)

@@ -24,8 +24,7 @@ extension CommandTable {
             "HOLDFAST RUN slot part...",
             "Runs a forwarded command, transaction or script.",
             .node,
-            .cluster,
-            .commands,
+            tariff: .commands,
             RequestReader.runPinned
         )
     ]

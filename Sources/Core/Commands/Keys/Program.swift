@@ -4,7 +4,6 @@
 import Bytes
 package import HoldfastWire
 package import Keyspace
-import StateMachine
 
 package struct Program: Sendable {
     /// Whether the reply is that of EXEC. If not, the program is exactly one script.
@@ -56,7 +55,6 @@ package struct Program: Sendable {
     /// Far more than scripts can take in their time. Each is copied and looked up in one turn.
     private static let valuesMax = 4 * KeyspaceLimits.keysPerCall
 
-    /// The keys that the scripts declare.
     package var declaredKeys: [DatabaseKey] {
         scripts.flatMap(\.script.keys).map { DatabaseKey($0, in: database) }
     }

@@ -2,7 +2,6 @@
 // new leader causes no NOSCRIPT. SCRIPT LOAD stores texts in group 0: behind a balancer, the load
 // and the call reach different nodes.
 
-import Bytes
 package import HoldfastWire
 import Keyspace
 import StateMachine
@@ -116,24 +115,24 @@ extension CommandTable {
             "EVAL script \(values)",
             "Runs a Lua script.",
             .app,
-            .database,
-            .commands,
+            scope: .database,
+            tariff: .commands,
             RequestReader.eval
         ),
         .init(
             "EVALSHA sha1 \(values)",
             "Runs a script that was loaded or run before.",
             .app,
-            .database,
-            .commands,
+            scope: .database,
+            tariff: .commands,
             RequestReader.eval
         ),
         .init(
             "EVAL_RO script \(values)",
             "Runs a script that may only read.",
             .app,
-            .database,
-            .commands,
+            scope: .database,
+            tariff: .commands,
             RequestReader.eval,
             flags: "readonly"
         ),
@@ -141,8 +140,8 @@ extension CommandTable {
             "EVALSHA_RO sha1 \(values)",
             "Runs a known script that may only read.",
             .app,
-            .database,
-            .commands,
+            scope: .database,
+            tariff: .commands,
             RequestReader.eval,
             flags: "readonly"
         ),
@@ -150,39 +149,32 @@ extension CommandTable {
             "SCRIPT subcommand [argument...]",
             "Manages the known scripts.",
             .app,
-            .shared,
-            .arguments
+            scope: .shared,
+            tariff: .arguments
         ),
         .init(
             "SCRIPT LOAD script",
             "Stores a script for all nodes, and returns its SHA-1 sum.",
             .app,
-            .shared,
-            .arguments,
             RequestReader.loadScript
         ),
         .init(
             "SCRIPT EXISTS sha1...",
             "Returns whether each script is known.",
             .app,
-            .shared,
-            .arguments,
             RequestReader.findScripts
         ),
         .init(
             "SCRIPT FLUSH [ASYNC|SYNC]",
             "Forgets the loaded scripts, and those that this node has run.",
             .app,
-            .cluster,
-            .arguments,
+            scope: .cluster,
             local: .script(.flush)
         ),
         .init(
             "SCRIPT KILL",
             "Fails, because no script runs for long.",
             .app,
-            .shared,
-            .arguments,
             local: .reply(.error("NOTBUSY No scripts in execution right now."))
         ),
     ]

@@ -8,10 +8,8 @@
 //     SEEN 0 GET key              the reply is [mark, value] if the key has a mark
 //     SEEN mark SETEX key ...
 
-import Bytes
 package import HoldfastWire
 import Keyspace
-import StateMachine
 
 /// The marks that one connection has seen.
 package struct SeenMarks: Sendable {

@@ -32,8 +32,8 @@ extension CommandTable {
             "SUBSCRIBE channel...",
             "Listens to channels.",
             .app,
-            .application,
-            .arguments,
+            scope: .application,
+            tariff: .arguments,
             RequestReader.subscribe,
             flags: "pubsub"
         ),
@@ -41,8 +41,8 @@ extension CommandTable {
             "PSUBSCRIBE pattern...",
             "Listens to the channels that match.",
             .app,
-            .application,
-            .arguments,
+            scope: .application,
+            tariff: .arguments,
             RequestReader.subscribe,
             flags: "pubsub"
         ),
@@ -50,8 +50,8 @@ extension CommandTable {
             "UNSUBSCRIBE [channel...]",
             "Stops listening to channels.",
             .user,
-            .application,
-            .arguments,
+            scope: .application,
+            tariff: .arguments,
             RequestReader.unsubscribe,
             flags: "pubsub"
         ),
@@ -59,8 +59,8 @@ extension CommandTable {
             "PUNSUBSCRIBE [pattern...]",
             "Stops listening to patterns.",
             .user,
-            .application,
-            .arguments,
+            scope: .application,
+            tariff: .arguments,
             RequestReader.unsubscribe,
             flags: "pubsub"
         ),
@@ -68,31 +68,26 @@ extension CommandTable {
             "PUBSUB subcommand [argument...]",
             "Describes the subscriptions at this node.",
             .app,
-            .application,
-            .arguments
+            scope: .application,
+            tariff: .arguments
         ),
         .init(
             "PUBSUB CHANNELS [pattern]",
             "Lists the channels with subscribers at this node.",
             .app,
-            .application,
-            .commands,
+            tariff: .commands,
             RequestReader.channels
         ),
         .init(
             "PUBSUB NUMSUB [channel...]",
             "Counts their subscribers at this node.",
             .app,
-            .application,
-            .arguments,
             RequestReader.countSubscribers
         ),
         .init(
             "PUBSUB NUMPAT",
             "Counts the patterns at this node.",
             .app,
-            .application,
-            .arguments,
             local: .subscription(.countPatterns)
         ),
     ]

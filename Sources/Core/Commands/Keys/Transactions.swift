@@ -15,8 +15,8 @@ extension CommandTable {
             "MULTI",
             "Begins a transaction.",
             .app,
-            .database,
-            .arguments,
+            scope: .database,
+            tariff: .arguments,
             local: .transaction(.multi),
             flags: "fast"
         ),
@@ -24,16 +24,16 @@ extension CommandTable {
             "EXEC",
             "Runs the transaction, unless a watched key has changed.",
             .app,
-            .database,
-            .commands,
+            scope: .database,
+            tariff: .commands,
             local: .transaction(.exec)
         ),
         .init(
             "DISCARD",
             "Drops the transaction.",
             .app,
-            .database,
-            .arguments,
+            scope: .database,
+            tariff: .arguments,
             local: .transaction(.discard),
             flags: "fast"
         ),
@@ -41,8 +41,8 @@ extension CommandTable {
             "WATCH key...",
             "Lets EXEC fail if one of the keys changes.",
             .app,
-            .database,
-            .commands,
+            scope: .database,
+            tariff: .commands,
             RequestReader.watch,
             flags: "fast"
         ),
@@ -50,8 +50,8 @@ extension CommandTable {
             "UNWATCH",
             "Forgets the watched keys.",
             .app,
-            .database,
-            .arguments,
+            scope: .database,
+            tariff: .arguments,
             local: .transaction(.unwatch),
             flags: "fast"
         ),

@@ -7,7 +7,6 @@
 
 import Bytes
 package import HoldfastWire
-import Keyspace
 
 package final class AlivePlan: Plan {
     private enum Step {

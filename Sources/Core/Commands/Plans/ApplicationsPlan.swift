@@ -7,7 +7,6 @@
 
 import Bytes
 package import HoldfastWire
-import Keyspace
 package import StateMachine
 
 package final class ApplicationsPlan: Plan {

@@ -1,7 +1,6 @@
 // The result of one attempt of a step, at this node's replica or at another node.
 
 package import HoldfastWire
-import Keyspace
 package import StateMachine
 
 package enum StepResult: Equatable, Sendable {

@@ -6,7 +6,6 @@
 //
 // It must never report a logout before every group has answered.
 
-import Bytes
 package import HoldfastWire
 import Keyspace
 import StateMachine
@@ -17,8 +16,8 @@ extension CommandTable {
             "HOLDFAST AT slot argument...",
             "Runs a session command for the attached keys of one group.",
             .node,
-            .sessions,
-            .subject,
+            scope: .sessions,
+            tariff: .subject,
             RequestReader.subjectStep
         )
     ]

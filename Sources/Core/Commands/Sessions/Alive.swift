@@ -12,8 +12,7 @@ extension CommandTable {
             "SESSION ALIVE [TOUCH] handle...",
             "Returns whether sessions live. Applications may add TOUCH, which counts as a use.",
             .checker,
-            .sessions,
-            .handles,
+            tariff: .handles,
             RequestReader.alive
         )
     ]
@@ -23,16 +22,16 @@ extension CommandTable {
             "HOLDFAST ALIVE handle...",
             "Looks up handles of one group, for SESSION ALIVE.",
             .node,
-            .sessions,
-            .handles,
+            scope: .sessions,
+            tariff: .handles,
             RequestReader.aliveStep
         ),
         .init(
             "HOLDFAST TOUCH handle...",
             "Restarts idle timeouts in one group, for SESSION ALIVE.",
             .node,
-            .sessions,
-            .handles,
+            scope: .sessions,
+            tariff: .handles,
             RequestReader.touchStep
         ),
     ]

@@ -60,8 +60,7 @@ extension CommandTable {
             "HOLDFAST AS number argument...",
             "Runs a forwarded session command for an application.",
             .node,
-            .cluster,
-            .commands,
+            tariff: .commands,
             RequestReader.runScoped
         )
     ]

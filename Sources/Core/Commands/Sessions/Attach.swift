@@ -1,7 +1,6 @@
 // SESSION ATTACH and KEY, which concern the Redis key of a middleware's session. Each becomes an
 // internal call on that key, and so goes to the key's group. Both reply with the key's handle.
 
-import Bytes
 import HoldfastWire
 import Keyspace
 import StateMachine
@@ -12,16 +11,14 @@ extension CommandTable {
             "SESSION ATTACH key subject [IP address] [AGENT text] [DEVICE text]",
             "Makes a key a session of a subject, and returns its handle.",
             .app,
-            .database,
-            .session,
+            scope: .database,
             RequestReader.attach
         ).with(.usesKeys),
         .init(
             "SESSION KEY key",
             "Returns the handle of a key if its deletion is a final logout, and otherwise null.",
             .app,
-            .database,
-            .session,
+            scope: .database,
             RequestReader.keyHandle
         ).with(.usesKeys),
     ]

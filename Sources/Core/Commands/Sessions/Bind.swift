@@ -1,7 +1,6 @@
 // SESSION BIND, by which a browser registers its key after the login. The pair follows from the
 // presented id and a seed, so a retry with another signature gets the same pair.
 
-import Bytes
 package import HoldfastWire
 import StateMachine
 
@@ -11,8 +10,6 @@ extension CommandTable {
             "SESSION BIND id JWS proof",
             "Gives a new session a device key, a short-lived id and a refresh token. Experimental.",
             .app,
-            .sessions,
-            .session,
             RequestReader.bind,
             absent: .unknownSession
         ).with(.servesGateway)
@@ -25,8 +22,7 @@ extension RequestReader {
         guard frame.equals(3, "JWS") else { throw .syntax }
         let (derivation, seed) = (Derivation(binding: old, secrets), secrets.mintSeed())
         let bind = BindSession(
-            handle: old.handle,
-            digest: secrets.digest(ofSecret: old.secret),
+            id: hashed(old),
             key: try signer(ofProof: frame.bytes(4), for: old.ascii),
             nextID: secrets.digest(ofSecret: derivation.id(old.handle, seed).secret),
             token: digests(of: derivation.token(old.handle, seed)),

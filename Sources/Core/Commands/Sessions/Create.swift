@@ -3,7 +3,6 @@
 
 import Bytes
 import HoldfastWire
-import Keyspace
 import StateMachine
 
 extension CommandTable {
@@ -17,8 +16,6 @@ extension CommandTable {
             """,
             "Creates a session, and returns its id.",
             .app,
-            .sessions,
-            .session,
             RequestReader.create
         )
     ]
@@ -144,10 +141,7 @@ extension RequestReader {
                 else {
                     throw .noParent
                 }
-                create.parent = ParentID(
-                    handle: id.handle,
-                    digest: secrets.digest(ofSecret: id.secret)
-                )
+                create.parent = hashed(id)
             case "KEY":
                 let index = try option.value()
                 if frame.bytes(index).contains(UInt8(ascii: ".")) {

@@ -25,8 +25,6 @@ extension CommandTable {
             "SESSION CHALLENGE id",
             "Returns a text for the session's device to sign.",
             .app,
-            .sessions,
-            .session,
             RequestReader.challenge,
             absent: .null
         ),
@@ -34,8 +32,6 @@ extension CommandTable {
             "SESSION PROVE id challenge public-key signature",
             "Presents the device's signature of a challenge.",
             .app,
-            .sessions,
-            .session,
             RequestReader.prove,
             absent: .null
         ),
@@ -45,15 +41,8 @@ extension CommandTable {
 extension RequestReader {
     func challenge(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let id = try presentedID(frame)
-        let request = ChallengeSession(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
-            challenge: secrets.mintChallenge()
-        )
-        return .keyed(
-            slot: id.handle.slot,
-            action: .write(.challenge(request)) { $0.reply }
-        )
+        let request = ChallengeSession(id: hashed(id), challenge: secrets.mintChallenge())
+        return .keyed(slot: id.handle.slot, action: .write(.challenge(request)) { $0.reply })
     }
 
     func prove(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
@@ -62,8 +51,7 @@ extension RequestReader {
             throw ErrorReply("ERR the challenge is not from SESSION CHALLENGE")
         }
         let proof = ProveSession(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
+            id: hashed(id),
             challenge: challenge,
             key: try signer(of: Array(challenge.text.utf8), named: "challenge", frame, 4)
         )

@@ -16,8 +16,6 @@ extension CommandTable {
             "SESSION GET id [field...]",
             "Returns the named fields of a session, or all.",
             .app,
-            .sessions,
-            .session,
             RequestReader.getFields,
             absent: .null
         ),
@@ -25,8 +23,6 @@ extension CommandTable {
             "SESSION SET id [IFVERSION version] [REQ number] <field value>...",
             "Sets fields, and returns the session's new version.",
             .app,
-            .sessions,
-            .session,
             RequestReader.setFields,
             absent: .null
         ),
@@ -34,8 +30,6 @@ extension CommandTable {
             "SESSION UNSET id [REQ number] field...",
             "Removes fields, and returns how many existed.",
             .app,
-            .sessions,
-            .session,
             RequestReader.unsetFields,
             absent: .null
         ),
@@ -43,8 +37,6 @@ extension CommandTable {
             "SESSION TAKE id [REQ number] field",
             "Returns a field and removes it.",
             .app,
-            .sessions,
-            .session,
             RequestReader.takeField,
             absent: .null
         ),
@@ -74,11 +66,7 @@ extension RequestReader {
         let options = try fieldOptions(frame, &index, takesVersion: true)
         let fields = try storableFields(frame, from: index)
         guard !fields.isEmpty else { throw .arity("session|set") }
-        var set = SetFields(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
-            fields: fields
-        )
+        var set = SetFields(id: hashed(id), fields: fields)
         set.ifVersion = options.version
         set.request = options.request
         return .keyed(slot: id.handle.slot, action: .write(.setFields(set)) { $0.reply })
@@ -90,11 +78,7 @@ extension RequestReader {
         let options = try fieldOptions(frame, &index, takesVersion: false)
         let names = try fieldNames(frame, from: index)
         guard !names.isEmpty else { throw .arity("session|unset") }
-        var unset = UnsetFields(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
-            names: names.map { $0[...] }
-        )
+        var unset = UnsetFields(id: hashed(id), names: names.map { $0[...] })
         unset.request = options.request
         return .keyed(slot: id.handle.slot, action: .write(.unsetFields(unset)) { $0.reply })
     }
@@ -105,18 +89,9 @@ extension RequestReader {
         let options = try fieldOptions(frame, &index, takesVersion: false)
         let names = try fieldNames(frame, from: index)
         guard names.count == 1 else { throw .arity("session|take") }
-        var take = TakeField(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
-            name: names[0][...]
-        )
+        var take = TakeField(id: hashed(id), name: names[0][...])
         take.request = options.request
         return .keyed(slot: id.handle.slot, action: .write(.takeField(take)) { $0.reply })
-    }
-
-    struct FieldOptions {
-        var version: UInt64?
-        var request: RequestID?
     }
 
     /// Reads the leading options, and advances `index` to the first field.
@@ -124,8 +99,8 @@ extension RequestReader {
         _ frame: RequestFrame,
         _ index: inout Int,
         takesVersion: Bool
-    ) throws(ErrorReply) -> FieldOptions {
-        var options = FieldOptions()
+    ) throws(ErrorReply) -> (version: UInt64?, request: RequestID?) {
+        var options: (version: UInt64?, request: RequestID?) = (nil, nil)
         var isVersionAllowed = takesVersion
         while index + 1 < frame.count {
             if isVersionAllowed, frame.equals(index, "IFVERSION") {

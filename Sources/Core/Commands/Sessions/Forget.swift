@@ -1,7 +1,6 @@
 // SESSION HISTORY and FORGET, which return and erase the traces of one subject.
 
 import HoldfastWire
-import Keyspace
 import StateMachine
 
 extension CommandTable {
@@ -10,16 +9,14 @@ extension CommandTable {
             "SESSION HISTORY subject [BEFORE cursor] [COUNT count]",
             "Returns the events of a subject, newest first.",
             .app,
-            .sessions,
-            .subject,
+            tariff: .subject,
             RequestReader.history
         ).with([.servesSupport, .asksAllGroups]),
         .init(
             "SESSION FORGET subject [BY actor]",
             "Ends the sessions of a subject, and erases its devices and the texts of its events.",
             .app,
-            .sessions,
-            .subject,
+            tariff: .subject,
             RequestReader.forget
         ).with(.asksAllGroups),
     ]
@@ -31,7 +28,6 @@ struct HistoryQuery: Sendable {
     var count = RequestBounds.pageDefault
     var before: [Int?: EventID] = [:]
 
-    /// Returns the options for one group.
     func options(for group: Int?) -> [String] {
         ["COUNT", "\(count)"] + (before[group].map { ["BEFORE", $0.text] } ?? [])
     }

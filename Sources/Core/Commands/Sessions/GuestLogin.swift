@@ -2,7 +2,6 @@
 // three steps, each for one group (see `Guest.swift` in `StateMachine`). A node sends a step to
 // another node as one of the commands here.
 
-import Bytes
 import HoldfastWire
 import StateMachine
 
@@ -12,24 +11,24 @@ extension CommandTable {
             "HOLDFAST LOGIN subject argument...",
             "Creates the session of a login with FROM.",
             .node,
-            .sessions,
-            .session,
+            scope: .sessions,
+            tariff: .session,
             { reader in { frame throws(ErrorReply) in .keyed(try reader.login(frame).step) } }
         ),
         .init(
             "HOLDFAST HANDOVER id handle",
             "Ends the guest's session of a login with FROM.",
             .node,
-            .sessions,
-            .session,
+            scope: .sessions,
+            tariff: .session,
             RequestReader.handOver
         ),
         .init(
             "HOLDFAST ADOPT handle <field value>...",
             "Adds the guest's fields to the session of a login with FROM.",
             .node,
-            .sessions,
-            .session,
+            scope: .sessions,
+            tariff: .session,
             RequestReader.adopt
         ),
     ]
@@ -44,9 +43,7 @@ package struct GuestLogin: Sendable {
 
     /// Returns the step that follows these replies; `nil` if the login is over.
     func step(after replies: [RESPValue]) -> KeyedOperation? {
-        guard let guest, case .map(let session)? = replies.first,
-            case .bulk(let handle)? = session.first(where: { $0.hasKey("handle") })?.value
-        else { return nil }
+        guard let guest, case .bulk(let handle)? = replies.first?["handle"] else { return nil }
         var arguments = [Array("HOLDFAST".utf8)]
         if replies.count == 1 {
             arguments += [Array("HANDOVER".utf8), Array(guest.text.utf8), Array(handle)]
@@ -84,11 +81,7 @@ package struct GuestLogin: Sendable {
 extension RequestReader {
     fileprivate func handOver(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let id = try id(frame, 2)
-        let handOver = HandOver(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
-            login: try handle(frame, 3)
-        )
+        let handOver = HandOver(id: hashed(id), login: try handle(frame, 3))
         let action = Action.write(.handOver(handOver)) { outcome in
             switch outcome {
             case .ended(let end): .text(end.status)

@@ -6,7 +6,6 @@
 //     REQ      is derived from the request       has the same handle, and derives the first id
 //              and a seed (`Derivation`)         from the stored seed
 
-import Bytes
 import HoldfastWire
 import Keyspace
 import StateMachine

@@ -16,8 +16,7 @@ extension CommandTable {
             "SESSION LIST subject [AFTER cursor] [COUNT count] [FIELDS count name...]",
             "Lists the live sessions of a subject.",
             .app,
-            .sessions,
-            .subject,
+            tariff: .subject,
             RequestReader.list
         ).with([.servesSupport, .asksAllGroups])
     ]

@@ -14,8 +14,6 @@ extension CommandTable {
             "SESSION LOCK id milliseconds [REQ number [WAIT]]",
             "Takes a session's lock, and returns a fencing number; 0 if it is held.",
             .app,
-            .sessions,
-            .session,
             RequestReader.lock,
             absent: .null
         ),
@@ -23,8 +21,6 @@ extension CommandTable {
             "SESSION UNLOCK id fence",
             "Releases a session's lock.",
             .app,
-            .sessions,
-            .session,
             RequestReader.unlock,
             absent: .null
         ),
@@ -49,8 +45,7 @@ extension RequestReader {
         let waits = frame.count == 7
         guard !waits || frame.equals(6, "WAIT") else { throw .syntax }
         let lock = LockSession(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
+            id: hashed(id),
             request: request ?? secrets.mintRequest(),
             lease: Milliseconds(UInt64(lease)),
             waits: waits
@@ -62,11 +57,7 @@ extension RequestReader {
         let id = try presentedID(frame)
         let fence = try integer(frame, 3)
         guard fence > 0 else { throw ErrorReply("ERR the fencing number must be above 0") }
-        let unlock = UnlockSession(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
-            fence: UInt64(fence)
-        )
+        let unlock = UnlockSession(id: hashed(id), fence: UInt64(fence))
         return .keyed(slot: id.handle.slot, action: .write(.unlock(unlock)) { $0.reply })
     }
 

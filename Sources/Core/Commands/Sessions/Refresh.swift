@@ -1,7 +1,6 @@
 // SESSION REFRESH, which exchanges a refresh token for a new id and a new token. The pair follows
 // from the presented token and a seed (`Derivation`), so a repeat can get the same pair again.
 
-import Bytes
 package import HoldfastWire
 import Keyspace
 import StateMachine
@@ -16,8 +15,6 @@ extension CommandTable {
             """,
             "Exchanges a refresh token for a new id and a new refresh token.",
             .app,
-            .sessions,
-            .session,
             RequestReader.refresh,
             absent: .unknownSession
         ).with([.servesGateway, .goesAlone])
@@ -28,8 +25,8 @@ extension CommandTable {
             "HOLDFAST GENUINE <id|token>",
             "Returns whether the cluster has issued a token, before the gateway writes for it.",
             .node,
-            .sessions,
-            .session,
+            scope: .sessions,
+            tariff: .session,
             RequestReader.genuine
         ).with(.servesGateway)
     ]

@@ -1,8 +1,6 @@
 // SESSION RENEW.
 
-import Bytes
 import HoldfastWire
-import Keyspace
 import StateMachine
 
 extension CommandTable {
@@ -11,8 +9,6 @@ extension CommandTable {
             "SESSION RENEW id [IDLE seconds] [TTL seconds]",
             "Restarts a session's idle timeout, and optionally sets new timeouts.",
             .app,
-            .sessions,
-            .session,
             RequestReader.renew,
             absent: .unknownSession
         )
@@ -22,12 +18,7 @@ extension CommandTable {
 extension RequestReader {
     func renew(_ frame: RequestFrame) throws(ErrorReply) -> Operation {
         let id = try presentedID(frame)
-        var renew = RenewSession(
-            handle: id.handle,
-            digest: secrets.digest(ofSecret: id.secret),
-            idle: nil,
-            lifetime: nil
-        )
+        var renew = RenewSession(id: hashed(id), idle: nil, lifetime: nil)
         var option = OptionCursor(frame, from: 3)
         while option.next() {
             switch option.keyword {

@@ -2,7 +2,6 @@
 
 import Bytes
 import HoldfastWire
-import Keyspace
 import StateMachine
 
 extension CommandTable {
@@ -11,8 +10,6 @@ extension CommandTable {
             "SESSION REVOKE <id|handle|token> [SUBJECT subject] [REASON text] [BY actor] [HANDLE]",
             "Ends a session.",
             .app,
-            .sessions,
-            .session,
             RequestReader.revoke,
             absent: .integer(0)
         ).with([.servesGateway, .servesSupport, .asksAllGroups]),
@@ -23,8 +20,7 @@ extension CommandTable {
             """,
             "Ends all sessions of a subject, or those with a field.",
             .app,
-            .sessions,
-            .subject,
+            tariff: .subject,
             RequestReader.revokeAll
         ).with([.servesSupport, .asksAllGroups]),
     ]

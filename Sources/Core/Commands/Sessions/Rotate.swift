@@ -15,8 +15,6 @@ extension CommandTable {
             """,
             "Gives a session a new id.",
             .app,
-            .sessions,
-            .session,
             RequestReader.rotate,
             absent: .unknownSession
         ).with(.servesGateway)

@@ -1,6 +1,5 @@
 // Reads the arguments that several SESSION commands share.
 
-import Bytes
 import HoldfastWire
 import Keyspace
 import StateMachine
@@ -41,6 +40,10 @@ extension RequestReader {
     func presentedID(_ frame: RequestFrame) throws(ErrorReply) -> SessionID {
         guard let id = frame.withBytes(2, { SessionID(parsing: $0) }) else { throw .malformedID }
         return id
+    }
+
+    func hashed(_ id: SessionID) -> HashedID {
+        HashedID(id.handle, secrets.digest(ofSecret: id.secret))
     }
 
     /// Reads an id that is the value of an option. Unlike in `presentedID`, a malformed one is

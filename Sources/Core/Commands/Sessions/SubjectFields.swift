@@ -10,16 +10,14 @@ extension CommandTable {
             "SESSION SETALL subject [REQ number] <field value>...",
             "Sets fields in all sessions of a subject, and returns the number of sessions.",
             .app,
-            .sessions,
-            .subject,
+            tariff: .subject,
             { reader in { frame throws(ErrorReply) in try reader.changeAll(frame, sets: true) } }
         ),
         .init(
             "SESSION UNSETALL subject [REQ number] field...",
             "Removes fields from all sessions of a subject, and returns the number of sessions.",
             .app,
-            .sessions,
-            .subject,
+            tariff: .subject,
             { reader in { frame throws(ErrorReply) in try reader.changeAll(frame, sets: false) } }
         ),
     ]

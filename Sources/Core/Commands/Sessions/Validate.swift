@@ -15,8 +15,6 @@ extension CommandTable {
             """,
             "Checks an id, and restarts the idle timeout of its session.",
             .checker,
-            .sessions,
-            .session,
             RequestReader.validate,
             absent: .unknownSession
         ).with(.looksUpSession)

@@ -101,7 +101,6 @@ package struct Call: RandomAccessCollection, Equatable, Sendable {
 
     // MARK: Arguments
 
-    /// The positions of the keys.
     package var keyPositions: StrideTo<Int> { command.syntax.shape.keyPositions(of: count) }
 
     package var keys: [DatabaseKey] { keyPositions.map(key) }

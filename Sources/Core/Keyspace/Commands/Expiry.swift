@@ -2,7 +2,6 @@
 
 import HoldfastWire
 
-/// A change of a key's expiry.
 package enum ExpiryChange: Equatable, Sendable {
     /// Removes the expiry (plain SET; GETEX PERSIST).
     case clear

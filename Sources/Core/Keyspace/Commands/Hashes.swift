@@ -105,9 +105,9 @@ enum Hashes {
         try keyspace.collection(keyspace.find(call.key(1)), .hash)
     }
 
-    private static func value(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> ArraySlice<
-        UInt8
-    >? {
+    private static func value(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply)
+        -> ArraySlice<UInt8>?
+    {
         keyspace.value(of: keyspace.member(call[2], of: try hash(keyspace, call)))
     }
 
@@ -147,24 +147,18 @@ enum Hashes {
         return .integer(1)
     }
 
-    static func hget(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hget(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .bulkOrNull(try value(keyspace, call))
     }
 
-    static func hmget(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hmget(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let hash = try hash(keyspace, call)
         return try .values(
             call.dropFirst(2).map { keyspace.value(of: keyspace.member($0, of: hash)) }
         )
     }
 
-    static func hgetall(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hgetall(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .map(
             try fields(keyspace, call).map {
                 RESPPair(
@@ -175,15 +169,11 @@ enum Hashes {
         )
     }
 
-    static func hkeys(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hkeys(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .array(try fields(keyspace, call).map { .bulk(keyspace.detachedName(of: $0)) })
     }
 
-    static func hvals(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hvals(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .array(
             try fields(keyspace, call).map {
                 .bulkOrNull(keyspace.value(of: $0)?.detached(from: keyspace.records.payload($0)))
@@ -195,21 +185,15 @@ enum Hashes {
         .number(keyspace.remove(call.dropFirst(2), from: try hash(keyspace, call)))
     }
 
-    static func hlen(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hlen(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .number(keyspace.memberCount(of: try hash(keyspace, call)))
     }
 
-    static func hexists(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hexists(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .integer(try value(keyspace, call) == nil ? 0 : 1)
     }
 
-    static func hstrlen(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hstrlen(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .number(try value(keyspace, call)?.count ?? 0)
     }
 
@@ -236,9 +220,7 @@ enum Hashes {
         return .bulk(sum)
     }
 
-    static func hrandfield(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hrandfield(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let count = call.count > 2 ? try call.integer(2) : 1
         guard call.count <= 3 || call.count == 4 && call.equals(3, "WITHVALUES") else {
             throw .syntax
@@ -256,9 +238,7 @@ enum Hashes {
         return try .values(chosen.map { names[$0] })
     }
 
-    static func hscan(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func hscan(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         try Scan.members(keyspace, call, .hash) {
             [.bulk(keyspace.name(of: $0)), .bulkOrNull(keyspace.value(of: $0))]
         }

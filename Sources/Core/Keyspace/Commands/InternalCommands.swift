@@ -44,7 +44,7 @@ enum InternalCommands {
             "Returns the handle of a key that is a session.",
             [.isNew],
             price: .lookupEach,
-            read: { keyspace, call, _ in
+            read: { keyspace, call in
                 keyspace.find(call.key(1)).flatMap(keyspace.liveKey)?.handles.first
                     .map(RESPValue.handle) ?? .null
             }
@@ -54,7 +54,7 @@ enum InternalCommands {
             "Returns the `seenMark` for a reader of the key, or 0.",
             [.isNew],
             price: .lookup,
-            read: { keyspace, call, _ in
+            read: { keyspace, call in
                 let mark = call[1].withUnsafeBytes {
                     keyspace.reusableMark(named: $0, in: call.database)
                 }
@@ -63,9 +63,7 @@ enum InternalCommands {
         ),
     ]
 
-    static func watch(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func watch(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .array(call.keys.map { keyspace.guard(of: $0).reply })
     }
 

@@ -1,6 +1,5 @@
 // The commands on keys of any type, with the checks and error texts of Redis 7.0.
 
-import Bytes
 import HoldfastWire
 
 enum Keys {
@@ -60,28 +59,28 @@ enum Keys {
             "Returns the seconds until a key expires.",
             [.fast, .readsDeadline],
             price: .lookup,
-            read: ttl
+            readAt: ttl
         ),
         .init(
             "PTTL key",
             "Returns the milliseconds until a key expires.",
             [.fast, .readsDeadline],
             price: .lookup,
-            read: ttl
+            readAt: ttl
         ),
         .init(
             "EXPIRETIME key",
             "Returns when a key expires, in Unix seconds.",
             [.fast, .readsDeadline],
             price: .lookup,
-            read: ttl
+            readAt: ttl
         ),
         .init(
             "PEXPIRETIME key",
             "Returns when a key expires, in Unix milliseconds.",
             [.fast, .readsDeadline],
             price: .lookup,
-            read: ttl
+            readAt: ttl
         ),
         .init(
             "TOUCH key...",
@@ -134,7 +133,7 @@ enum Keys {
                 + "renamed meanwhile.",
             // `Join` turns it into calls of SCAN.
             price: .lookup,
-            read: { _, _, _ throws(ErrorReply) in throw .syntax }
+            read: { _, _ throws(ErrorReply) in throw .syntax }
         ),
         .init(
             "RANDOMKEY",
@@ -149,7 +148,7 @@ enum Keys {
             [.fast, .wholeDatabase],
             handling: .count,
             price: .lookup,
-            read: { keyspace, call, _ in .number(keyspace.databases[Int(call.database)].index.count)
+            read: { keyspace, call in .number(keyspace.databases[Int(call.database)].index.count)
             }
         ),
         .init(
@@ -198,17 +197,15 @@ enum Keys {
         return .integer(removed)
     }
 
-    static func exists(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
+    static func exists(_ keyspace: Keyspace, _ call: Call) -> RESPValue {
         .number(call.keys.count { keyspace.find($0) != nil })
     }
 
-    static func type(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
+    static func type(_ keyspace: Keyspace, _ call: Call) -> RESPValue {
         .status(keyspace.find(call.key(1)).map { keyspace.records.kind($0).typeName } ?? "none")
     }
 
-    static func memoryUsage(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func memoryUsage(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         if call.count > 3 {
             guard call.count == 5, call.equals(3, "SAMPLES"), try call.integer(4) >= 0 else {
                 throw .syntax
@@ -300,9 +297,7 @@ enum Keys {
         return .integer(1)
     }
 
-    static func scan(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func scan(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let scan = try Scan(call, cursorAt: 1)
         let type = scan.type.map {
             String(decoding: call[$0].prefix(16), as: UTF8.self).lowercased()
@@ -313,7 +308,7 @@ enum Keys {
         }
     }
 
-    static func randomkey(_ keyspace: Keyspace, _ call: Call, _: MachineTime) -> RESPValue {
+    static func randomkey(_ keyspace: Keyspace, _ call: Call) -> RESPValue {
         let index = keyspace.databases[Int(call.database)].index
         for step in 0..<min(index.bucketCount, KeyspaceLimits.scanKeys) {
             let bucket = index.bucket((Int(call.seed) + step) % index.bucketCount)

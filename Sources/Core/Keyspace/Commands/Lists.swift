@@ -1,7 +1,6 @@
 // The commands on lists, with the checks and error texts of Redis 7.0. A list is short, and stored
 // as one value: it holds the key ring of a framework, not a queue.
 
-import Bytes
 import HoldfastWire
 
 enum Lists {
@@ -125,23 +124,17 @@ enum Lists {
         }
     }
 
-    static func llen(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func llen(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .number(try keyspace.list(of: call).count)
     }
 
-    static func lindex(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func lindex(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let list = try keyspace.list(of: call)
         guard !list.isEmpty else { return .null }
         return list.position(try call.integer(2)).map { reply(list[$0]) } ?? .null
     }
 
-    static func lrange(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func lrange(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let (start, stop) = (try call.integer(2), try call.integer(3))
         return .array(try keyspace.list(of: call).range(start, stop).map(reply))
     }

@@ -1,8 +1,6 @@
 // The limit of a transaction at cluster level 3. Entries of that level are applied with it, and
 // later ones with `Price.budget`. This file is frozen: new commands do not come here.
 
-import HoldfastWire
-
 extension Keyspace {
     /// Whether level 3 runs these calls: they touch at most 96 MiB of existing strings, and at most
     /// eight copy whole collections.

@@ -8,15 +8,9 @@ package struct Publication: Equatable, Sendable {
     package var channel: ArraySlice<UInt8>
     package var message: ArraySlice<UInt8>
     /// That of the key, or of the sender. The message goes to the application that has it.
-    package var database: UInt8
+    package var database: UInt8 = 0
 
     var isKeyEvent: Bool { channel.starts(with: "__keyevent@".utf8) }
-
-    package init(channel: ArraySlice<UInt8>, message: ArraySlice<UInt8>, database: UInt8 = 0) {
-        self.database = database
-        self.channel = channel
-        self.message = message
-    }
 }
 
 enum Publications {

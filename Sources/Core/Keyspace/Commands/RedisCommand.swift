@@ -4,13 +4,13 @@
 // The log stores a write as its arguments, and every replica runs the function. So the behavior of
 // a released write is part of the log's format: changing it needs a new cluster level.
 
-import Bytes
 package import HoldfastWire
 
 /// One row of the table. It is a class, so that a lookup does not copy it.
 package final class RedisCommand: Sendable {
-    /// A function that reads. It gets the leader's clock, which may be ahead of the keyspace's.
-    typealias Read = @Sendable (Keyspace, Call, MachineTime) throws(ErrorReply) -> RESPValue
+    typealias Read = @Sendable (Keyspace, Call) throws(ErrorReply) -> RESPValue
+    /// A read that needs the leader's clock, which may be ahead of the keyspace's.
+    typealias TimedRead = @Sendable (Keyspace, Call, MachineTime) -> RESPValue
     /// A function that writes. It must throw before it changes a key, or not at all.
     typealias Write = @Sendable (inout Keyspace, Call) throws(ErrorReply) -> RESPValue
 
@@ -76,6 +76,7 @@ package final class RedisCommand: Sendable {
     package let savedArgument: Int?
     let tariff: Tariff
     let read: Read?
+    let readAt: TimedRead?
     let write: Write?
 
     package let name: String
@@ -90,13 +91,14 @@ package final class RedisCommand: Sendable {
         saves savedArgument: Int? = nil,
         price: Tariff,
         read: Read? = nil,
+        readAt: TimedRead? = nil,
         write: Write? = nil
     ) {
-        precondition((read == nil) != (write == nil))
+        precondition((read == nil && readAt == nil) != (write == nil))
         self.syntax = CommandSyntax(syntax)
         name = self.syntax.path[0]
         (self.summary, self.flags, self.differs) = (summary, flags, differs)
-        (self.read, self.write) = (read, write)
+        (self.read, self.readAt, self.write) = (read, readAt, write)
         tariff = price
         self.savedArgument = savedArgument
         self.handling = handling
@@ -122,8 +124,9 @@ package final class RedisCommand: Sendable {
 extension Keyspace {
     /// Runs a command that only reads. `now` is the leader's clock.
     package func read(_ call: Call, now: MachineTime) -> RESPValue {
+        if let readAt = call.command.readAt { return readAt(self, call, now) }
         guard let read = call.command.read else { preconditionFailure("writes need the log") }
-        do { return try read(self, call, now) } catch { return RESPValue(error) }
+        do { return try read(self, call) } catch { return RESPValue(error) }
     }
 
     /// Returns about the steps of a read. Looks at its keys only if it may be too long for a turn.

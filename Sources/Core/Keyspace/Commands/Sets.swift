@@ -133,15 +133,11 @@ enum Sets {
         .number(keyspace.remove(call.dropFirst(2), from: try set(keyspace, call.key(1))))
     }
 
-    static func scard(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func scard(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .number(keyspace.memberCount(of: try set(keyspace, call.key(1))))
     }
 
-    static func sismember(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func sismember(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let set = try set(keyspace, call.key(1))
         let found = call.dropFirst(2).map {
             RESPValue.integer(keyspace.member($0, of: set) == nil ? 0 : 1)
@@ -194,9 +190,7 @@ enum Sets {
         return call.count == 3 ? .set(names.map(RESPValue.bulk)) : .bulkOrNull(names.first)
     }
 
-    static func srandmember(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func srandmember(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         guard call.count <= 3 else { throw .syntax }
         let count = call.count == 3 ? try call.integer(2) : 1
         let names = try choose(count, of: try set(keyspace, call.key(1)), keyspace, call).map(
@@ -205,16 +199,12 @@ enum Sets {
         return call.count == 3 ? try .values(names) : .bulkOrNull(names.first)
     }
 
-    static func sscan(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func sscan(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         try Scan.members(keyspace, call, .set) { [.bulk(keyspace.name(of: $0))] }
     }
 
     /// SMEMBERS, SUNION, SINTER and SDIFF.
-    static func combine(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func combine(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let sets = try call.keys.map { key throws(ErrorReply) in try set(keyspace, key) }
         try keyspace.check(reading: sets, advice: "use SSCAN")
         return .set(combined(sets, keyspace, call).map(RESPValue.bulk))

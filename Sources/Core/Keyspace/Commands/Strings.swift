@@ -161,29 +161,21 @@ enum Strings {
     private static let expiry =
         "EX seconds|PX milliseconds|EXAT unix-seconds|PXAT unix-milliseconds"
 
-    static func get(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func get(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         call[1].withUnsafeBytes {
             keyspace.string(named: $0, in: call.database)
         }
     }
 
-    static func mget(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func mget(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         try .values(call.keys.map { (try? keyspace.string(of: keyspace.find($0))) ?? nil })
     }
 
-    static func strlen(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func strlen(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         .number(try keyspace.string(of: keyspace.find(call.key(1)))?.count ?? 0)
     }
 
-    static func getrange(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func getrange(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let (from, to) = (Int(try call.integer(2)), Int(try call.integer(3)))
         guard let record = keyspace.find(call.key(1)) else { return .bulk([]) }
         let value = try keyspace.string(of: record) ?? []

@@ -9,7 +9,6 @@
 // key's state, decides, and names that state in its write, which does nothing if a client was
 // faster. IMPORT.PUT and IMPORT.DEL are the steps of level 3.
 
-import Bytes
 package import HoldfastWire
 
 enum Imports {
@@ -130,9 +129,7 @@ enum Imports {
 
     // MARK: With receipts
 
-    static func state(_ keyspace: Keyspace, _ call: Call, _: MachineTime) throws(ErrorReply)
-        -> RESPValue
-    {
+    static func state(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RESPValue {
         let (state, receipt) = try keyspace.importState(of: call.key(1))
         return .array([
             .status(state.rawValue), .integer(Int64(bitPattern: receipt?.deadline ?? .max)),

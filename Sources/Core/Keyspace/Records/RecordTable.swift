@@ -67,7 +67,6 @@ package struct RecordTable: Sendable {
     package var slots: Int { payloads.count }
     /// The sum of all records' contributions.
     package var digestSum: UInt64 { digestSums.reduce(0, &+) }
-    /// The number of records.
     package var count: Int { payloads.count - free.count }
     package var isFull: Bool { free.count == 0 && payloads.count >= KeyspaceLimits.recordSlots }
 
@@ -107,7 +106,6 @@ package struct RecordTable: Sendable {
         return id
     }
 
-    /// Replaces a record's bytes and deadline.
     package mutating func replace(_ id: RecordID, with payload: [UInt8], deadline: MachineTime?) {
         precondition(!payload.isEmpty)
         let old = contribution(of: id)

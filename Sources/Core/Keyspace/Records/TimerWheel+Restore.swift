@@ -10,7 +10,6 @@ extension TimerWheel {
         heads[slot] == Self.none ? nil : heads[slot]
     }
 
-    /// Returns the timer after `timer` in its slot.
     package func timer(after timer: UInt32) -> UInt32? {
         let next = nodes[Int(timer)].next
         return next == Self.none ? nil : next

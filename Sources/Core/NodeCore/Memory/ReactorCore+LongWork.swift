@@ -11,7 +11,6 @@ package import HoldfastWire
 import Keyspace
 import NIOConcurrencyHelpers
 import NIOCore
-import RaftCore
 import Replica
 package import Requests
 import StateMachine

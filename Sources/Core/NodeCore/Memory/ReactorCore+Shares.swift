@@ -1,7 +1,6 @@
 // Divides the limits that all groups of a node have in common: the share of each application, and
 // the part of a limit that history keeps.
 
-import Keyspace
 import NIOConcurrencyHelpers
 package import RaftCore
 import Replica

@@ -3,7 +3,6 @@
 
 package import Commands
 package import HoldfastWire
-import Keyspace
 package import RaftCore
 package import Replica
 package import Requests

@@ -11,7 +11,6 @@ import NIOCore
 import RaftCore
 import Replica
 import Requests
-import StateMachine
 
 package enum TurnPhase: CaseIterable, Sendable {
     /// The clock is read, and the writes of clients that have left are withdrawn.

@@ -6,7 +6,6 @@
 
 import Commands
 import HoldfastWire
-import Keyspace
 import NIOCore
 
 final class OthersSide {

@@ -7,7 +7,6 @@
 //
 // The driver divides that among the groups. Each frees at most an eighth of a kind with one entry.
 
-import Bytes
 import Keyspace
 import RaftCore
 package import StateMachine

@@ -2,9 +2,7 @@
 // follower redirects it. If there is no leader, or the leader is transferring its leadership or
 // raising its group to the floor, the request waits in a queue (it is parked).
 
-import Bytes
 import HoldfastWire
-import Keyspace
 import RaftCore
 import StateMachine
 

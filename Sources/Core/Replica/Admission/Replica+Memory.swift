@@ -1,6 +1,5 @@
 // Executes the decisions of `WriteAdmission` and `MemoryRelief`, and reports the group's memory.
 
-import Bytes
 import Keyspace
 import RaftCore
 package import StateMachine

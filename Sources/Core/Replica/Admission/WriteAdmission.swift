@@ -12,7 +12,6 @@
 // A write is quoted in the applied state at most once, and only if its worst price is too high for
 // a rule. Once proposed, it reserves its price until it is applied.
 
-import Bytes
 import HoldfastWire
 import Keyspace
 import StateMachine

@@ -141,10 +141,8 @@ extension ClientState {
             return .step(step(recording: SessionEvent(.backupTaken, of: [], by: requester())))
         case .backup(.atLeader(let number, let part)):
             let slots = host.leaders.slots(ofGroup: Int(try node.group(numbered: number).rawValue))
-            var step = KeyedOperation(slot: slots.lowerBound, action: .backup(part))
             // The client reads the snapshot from the node that it asked.
-            step.reach = .thisNode
-            return .step(step)
+            return .step(.init(slot: slots.lowerBound, action: .backup(part), reach: .thisNode))
         default: return .local(command)
         }
     }
@@ -222,13 +220,8 @@ extension ClientState {
 
     private func step(recording event: SessionEvent) -> KeyedOperation {
         let report = Command.report([event])
-        var step = KeyedOperation(
-            slot: 0,
-            action: .write(report) { $0.reply },
-            frame: report.logged
-        )
-        step.reach = .anyNode
-        return step
+        let action = Action.write(report) { $0.reply }
+        return KeyedOperation(slot: 0, action: action, frame: report.logged, reach: .anyNode)
     }
 
     // MARK: Requesters

@@ -1,7 +1,6 @@
 // What a client has set up on its connection, and what becomes of each request that it sends.
 // `+Access` checks who may run a request, and `+Plans` chooses its steps.
 
-import Bytes
 package import Commands
 package import HoldfastWire
 import Keyspace

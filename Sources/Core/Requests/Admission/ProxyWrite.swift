@@ -4,10 +4,8 @@
 // knows what became of an earlier attempt, so it alone may refuse a repeat. After UNAVAILABLE the
 // proxy sends the write again elsewhere, so the numbered writes behind it must not run here.
 
-import Bytes
 import Commands
 import HoldfastWire
-import Keyspace
 import RaftCore
 import StateMachine
 

@@ -15,7 +15,6 @@
 import Bytes
 import Commands
 import HoldfastWire
-import Keyspace
 import RaftCore
 package import Routing
 import StateMachine

@@ -10,10 +10,8 @@
 // It must never let a write take effect twice, after a later one of its client and slot, or after
 // its client has given it up; or say "nothing was done" of a write that may take effect.
 
-import Bytes
 package import Commands
 package import HoldfastWire
-import Keyspace
 package import RaftCore
 import Routing
 

@@ -91,7 +91,6 @@ package final class RequestPipeline {
     /// Whether a request may be waiting to start.
     package var hasWaiting: Bool { next < end }
 
-    /// The next request that waits to start.
     package var nextWaiting: ClientRequest? {
         while next < end {
             if let request = ring[cell(of: next)] { return request }

@@ -43,7 +43,6 @@ package struct Forward {
     package var hasWaited = false
 }
 
-/// The result of a forwarded request.
 package enum ForwardResult {
     case reply(RESPValue)
     /// The request was certainly not executed.

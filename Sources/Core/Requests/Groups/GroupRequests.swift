@@ -15,7 +15,6 @@ package import Keyspace
 import NIOCore
 package import RaftCore
 package import Replica
-import Routing
 import StateMachine
 
 package final class GroupRequests {

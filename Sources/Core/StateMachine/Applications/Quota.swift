@@ -61,8 +61,8 @@ extension StateMachine {
         }
         let id: ApplicationID? =
             switch command.unwrapped {
-            case .setFields(let set) where isGenuine(set.digest, for: set.handle):
-                application(of: set.handle)
+            case .setFields(let set) where isGenuine(set.id.digest, for: set.id.handle):
+                application(of: set.id.handle)
             case .rotate(let rotate) where isGenuine(rotate.digest, for: rotate.handle):
                 application(of: rotate.handle)
             case let other: other.application

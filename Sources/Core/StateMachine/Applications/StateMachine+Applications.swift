@@ -4,7 +4,6 @@
 // that names a subject or a bare handle has the number before it in the log, unless that is 0.
 
 package import Bytes
-import HoldfastWire
 import Keyspace
 
 /// One step in ending all sessions of an application.

@@ -221,13 +221,11 @@ extension EventLog.Chunk {
 
     /// All events. Decoding cannot fail: the bytes were written here, or checked when a snapshot
     /// was read.
-    fileprivate var events: [SessionEvent] { (try? decoded()) ?? [] }
-
-    fileprivate func decoded() throws(DecodeError) -> [SessionEvent] {
+    fileprivate var events: [SessionEvent] {
         var reader = ByteReader(bytes)
         var events: [SessionEvent] = []
-        while !reader.isAtEnd {
-            events.append(try SessionEvent(from: &reader, after: events.last?.id.index ?? 0))
+        while let event = try? SessionEvent(from: &reader, after: events.last?.id.index ?? 0) {
+            events.append(event)
         }
         return events
     }

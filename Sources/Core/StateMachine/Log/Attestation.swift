@@ -34,9 +34,7 @@ package struct Attestation: Equatable, Sendable {
         self.index = index
         self.votes = votes
     }
-}
 
-extension Attestation {
     /// Minimum size of an encoded vote: a one-byte varint and the digest.
     private static let voteBytesMin = 9
 
@@ -51,15 +49,13 @@ extension Attestation {
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         let index = try reader.readVarint()
-        let count = try reader.readCount(limit: Limits.votesPerAttestation)
-        guard count * Self.voteBytesMin <= reader.remaining else { throw .truncated }
-        var votes: [Vote] = []
-        votes.reserveCapacity(count)
-        for _ in 0..<count {
-            let node = try reader.readVarint()
-            // A node listed twice would have two votes.
-            if let last = votes.last, last.node >= node { throw .invalid("votes out of order") }
-            votes.append(Vote(node: node, digest: StateDigest(rawValue: try reader.readUInt64())))
+        let votes = try reader.readList(limit: Self.votesMax, bytesMin: Self.voteBytesMin) {
+            reader throws(DecodeError) in
+            try Vote(node: reader.readVarint(), digest: StateDigest(rawValue: reader.readUInt64()))
+        }
+        // A node listed twice would have two votes.
+        guard zip(votes, votes.dropFirst()).allSatisfy({ $0.node < $1.node }) else {
+            throw .invalid("votes out of order")
         }
         self.init(index: index, votes: votes)
     }

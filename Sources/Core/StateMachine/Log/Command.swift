@@ -199,7 +199,6 @@ enum CommandTag: UInt8 {
 }
 
 extension Command {
-    /// Appends this command's bytes.
     package func encode(into writer: inout ByteWriter) {
         if let application {
             if databases != .all { writer.write(.inDatabases) { $0.write(databases.bits) } }

@@ -18,6 +18,11 @@ extension FieldWriter {
         write(digest.word3)
     }
 
+    mutating func write(_ id: HashedID) {
+        write(id.handle)
+        write(id.digest)
+    }
+
     mutating func write(_ digest: ShortDigest) {
         write(digest.word0)
         write(digest.word1)
@@ -101,15 +106,15 @@ extension ByteReader {
     }
 
     mutating func readHandle() throws(DecodeError) -> SessionHandle {
-        let high = try readUInt64()
-        return SessionHandle(high: high, low: try readUInt64())
+        try SessionHandle(high: readUInt64(), low: readUInt64())
     }
 
     mutating func readDigest() throws(DecodeError) -> SecretDigest {
-        let word0 = try readUInt64()
-        let word1 = try readUInt64()
-        let word2 = try readUInt64()
-        return SecretDigest(word0, word1, word2, try readUInt64())
+        try SecretDigest(readUInt64(), readUInt64(), readUInt64(), readUInt64())
+    }
+
+    mutating func readID() throws(DecodeError) -> HashedID {
+        try HashedID(readHandle(), readDigest())
     }
 
     mutating func readShortDigest() throws(DecodeError) -> ShortDigest {

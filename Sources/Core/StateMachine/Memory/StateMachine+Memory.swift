@@ -1,7 +1,6 @@
 // Reports what fills a group's memory, and lets its replica manage that memory. Nothing here is
 // replicated.
 
-import Bytes
 import Keyspace
 
 /// The memory of what a `Trim` can free, in bytes.
@@ -26,7 +25,6 @@ extension StateMachine {
         return history
     }
 
-    /// The names of `memoryParts`.
     package static let memoryPartNames = [
         "sessions", "keys", "tombstones", "devices", "events", "marks", "free_slots",
     ]

@@ -1,7 +1,6 @@
 // Finds old tombstones and devices for a `Trim`, some records at a time. An index by age would cost
 // memory for each, so the search draws a sample from the whole table and takes its oldest quarter.
 
-import Bytes
 package import Keyspace
 
 package struct TrimSearch: Sendable {

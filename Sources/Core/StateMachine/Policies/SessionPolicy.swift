@@ -66,9 +66,7 @@ package struct EndPolicy: Equatable, Sendable {
     package var request: RequestID?
 
     package init(name: ArraySlice<UInt8>) { self.name = name }
-}
 
-extension EndPolicy {
     func encode(into writer: inout ByteWriter) {
         writer.writeLengthPrefixed(name)
         writer.write(note)

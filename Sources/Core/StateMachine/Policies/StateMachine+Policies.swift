@@ -1,11 +1,9 @@
 // Sets policies, ends all sessions of a policy, and runs the sweep: an incremental pass over all
 // records that applies such a change to existing sessions (see `PolicyTable`).
 
-import Bytes
 import Keyspace
 
 extension StateMachine {
-    /// Returns the policy of a session.
     func policy(of session: SessionView) -> SessionPolicy {
         // The fallback is never used: the policy existed when the session was created, and policies
         // are never removed.

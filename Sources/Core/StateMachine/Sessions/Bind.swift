@@ -7,13 +7,12 @@
 // It must never work twice, late or unasked: a thief would bind a copied id to another key. A thief
 // may still be the first, so a logout with the login's id ends the session at any time.
 
-package import Bytes
+import Bytes
 import Keyspace
 
 /// Binds a plain session to the key that has signed the challenge of its id.
 package struct BindSession: Equatable, Sendable {
-    package var handle: SessionHandle
-    var digest: SecretDigest
+    package var id: HashedID
     var key: SecretDigest
     /// The first pair, which follows from `seed` and the presented id.
     var nextID: SecretDigest
@@ -21,22 +20,18 @@ package struct BindSession: Equatable, Sendable {
     var seed: Seed
 
     package init(
-        handle: SessionHandle,
-        digest: SecretDigest,
+        id: HashedID,
         key: SecretDigest,
         nextID: SecretDigest,
         token: FirstToken,
         seed: Seed
     ) {
-        (self.handle, self.digest, self.key) = (handle, digest, key)
+        (self.id, self.key) = (id, key)
         (self.nextID, self.token, self.seed) = (nextID, token, seed)
     }
-}
 
-extension BindSession {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(key)
         writer.write(nextID)
         writer.write(token)
@@ -44,7 +39,7 @@ extension BindSession {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        (handle, digest) = (try reader.readHandle(), try reader.readDigest())
+        id = try reader.readID()
         (key, nextID) = (try reader.readDigest(), try reader.readDigest())
         token = try reader.readFirstToken()
         seed = try reader.readSeed()
@@ -61,7 +56,7 @@ extension SessionView {
 
 extension StateMachine {
     mutating func apply(_ bind: BindSession) -> Outcome {
-        guard let record = unexpiredRecord(bind.handle, bind.digest) else {
+        guard let record = unexpiredRecord(bind.id.handle, bind.id.digest) else {
             return .sessionNotFound
         }
         let payload = records.payload(record)
@@ -80,7 +75,7 @@ extension StateMachine {
             family: bind.token.family,
             current: bind.token.token,
             previous: bind.token.token,
-            previousID: ShortDigest(bind.digest),
+            previousID: ShortDigest(bind.id.digest),
             idEndsAt: time.advanced(by: session.cookieLifetime),
             previousIDEndsAt: time.advanced(by: Limits.idLifetime),
             isUsed: false,
@@ -88,7 +83,7 @@ extension StateMachine {
             isForBrowser: true
         )
         tail.seed = KeptSeed(seed: bind.seed, until: time.advanced(by: Limits.bindWindow))
-        let id = NewID(handle: bind.handle, digest: bind.nextID, sequence: session.sequence)
+        let id = NewID(handle: bind.id.handle, digest: bind.nextID, sequence: session.sequence)
         let next = SessionLayout.reissued(session, as: id, at: time, session.login, nil, tail)
         var binding = session.bindingRecord
         binding.key = DeviceKey(hash: bind.key, provenAt: time)
@@ -100,7 +95,7 @@ extension StateMachine {
     private func isRetry(_ bind: BindSession, of session: SessionView) -> Bool {
         guard let tokens = session.tokens, let seed = session.seed else { return false }
         return tokens.isForBrowser && tokens.previous == tokens.current && seed.until > time
-            && tokens.previousID == ShortDigest(bind.digest)
+            && tokens.previousID == ShortDigest(bind.id.digest)
             && session.bindingRecord.key?.hash == bind.key
     }
 }

@@ -41,7 +41,7 @@ package struct CreateSession: Equatable, Sendable {
     /// A digest of the device's id and the subject.
     package var deviceID: UInt64?
     /// The session with which this one ends (`Parents.swift`).
-    package var parent: ParentID?
+    package var parent: HashedID?
     package var application = ApplicationID.default
 
     package init(
@@ -125,9 +125,7 @@ extension CreateSession {
         writer.write(switches | parts | (parent == nil ? 0 : 32))
         if let place { writer.writeLengthPrefixed(place[...]) }
         if let deviceID { writer.write(deviceID) }
-        guard let parent else { return }
-        writer.write(parent.handle)
-        writer.write(parent.digest)
+        if let parent { writer.write(parent) }
     }
 
     init(from reader: inout ByteReader, at level: ClusterLevel) throws(DecodeError) {
@@ -154,9 +152,7 @@ extension CreateSession {
         isBindable = flags & 4 != 0
         if flags & 8 != 0 { place = try reader.readPlace() }
         if flags & 16 != 0 { deviceID = try reader.readUInt64() }
-        if flags & 32 != 0 {
-            parent = try ParentID(handle: reader.readHandle(), digest: reader.readDigest())
-        }
+        if flags & 32 != 0 { parent = try reader.readID() }
     }
 }
 

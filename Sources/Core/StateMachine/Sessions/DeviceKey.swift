@@ -13,7 +13,7 @@
 // challenge. An open challenge is therefore reused during the first half of its lifetime. After
 // that a new challenge is issued, and the session accepts either of its last two challenges.
 
-package import Bytes
+import Bytes
 import Keyspace
 
 /// A random number to be signed.
@@ -29,68 +29,50 @@ package struct Challenge: Equatable, Sendable {
 
 /// Requests a challenge. `challenge` is a fresh value, used unless an open challenge can be reused.
 package struct ChallengeSession: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     package var challenge: Challenge
 
-    package init(handle: SessionHandle, digest: SecretDigest, challenge: Challenge) {
-        self.handle = handle
-        self.digest = digest
+    package init(id: HashedID, challenge: Challenge) {
+        self.id = id
         self.challenge = challenge
     }
-}
 
-extension ChallengeSession {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(challenge)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         challenge = try reader.readChallenge()
     }
 }
 
 /// Records a verified signature of a challenge. `key` is the hash of the signer's public key.
 package struct ProveSession: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     package var challenge: Challenge
     package var key: SecretDigest
 
-    package init(
-        handle: SessionHandle,
-        digest: SecretDigest,
-        challenge: Challenge,
-        key: SecretDigest
-    ) {
-        self.handle = handle
-        self.digest = digest
+    package init(id: HashedID, challenge: Challenge, key: SecretDigest) {
+        self.id = id
         self.challenge = challenge
         self.key = key
     }
-}
 
-extension ProveSession {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(challenge)
         writer.write(key)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         challenge = try reader.readChallenge()
         key = try reader.readDigest()
     }
 }
 
-/// The device key of a session.
 struct DeviceKey: Equatable, Sendable {
     /// SHA-256 of the public key.
     var hash: SecretDigest
@@ -137,7 +119,7 @@ struct BindingRecord: Equatable, Sendable {
 extension StateMachine {
     /// Issues a challenge, or returns the open one if it can be reused.
     mutating func apply(_ request: ChallengeSession) -> Outcome {
-        withLiveSession(request.handle, request.digest) { machine, record in
+        withLiveSession(request.id) { machine, record in
             machine.changeBinding(of: record) { binding, time in
                 guard let latest = binding.key?.latest else { return .refused(.noDeviceKey) }
                 if case .open(let challenge, let end) = latest,
@@ -155,7 +137,7 @@ extension StateMachine {
 
     /// Records a proof. Returns 1 if the key and the challenge match, otherwise 0.
     mutating func apply(_ proof: ProveSession) -> Outcome {
-        withLiveSession(proof.handle, proof.digest) { machine, record in
+        withLiveSession(proof.id) { machine, record in
             machine.changeBinding(of: record) { binding, time in
                 guard var key = binding.key else { return .refused(.noDeviceKey) }
                 let isProven =

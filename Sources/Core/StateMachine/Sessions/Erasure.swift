@@ -8,7 +8,6 @@
 // A record has one timer. While it has such a part, the timer is set to the part's end, and the
 // record's own deadline is read from its bytes. Levels 1 and 2 erase nothing.
 
-import Bytes
 import Keyspace
 
 extension SessionView {
@@ -17,7 +16,6 @@ extension SessionView {
 }
 
 extension StateMachine {
-    /// Stores a changed session.
     mutating func store(_ session: SessionView, in record: RecordID) {
         replaceRecord(record, with: session.payload, deadline: session.timer)
     }

@@ -4,7 +4,7 @@
 // The session remembers the answers to its latest requests (`RememberedRequest`), so a retry
 // returns the first answer and is not applied again.
 
-package import Bytes
+import Bytes
 import Keyspace
 
 /// One attribute of a session.
@@ -20,25 +20,20 @@ package struct SessionField: Equatable, Sendable {
 
 /// Sets fields; all others keep their values.
 package struct SetFields: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     /// Applies the change only if the session has this version; `nil` to apply it unconditionally.
     package var ifVersion: UInt64?
     package var request: RequestID?
     /// If a name occurs twice, the later value is used.
     package var fields: [SessionField]
 
-    package init(handle: SessionHandle, digest: SecretDigest, fields: [SessionField]) {
-        self.handle = handle
-        self.digest = digest
+    package init(id: HashedID, fields: [SessionField]) {
+        self.id = id
         self.fields = fields
     }
-}
 
-extension SetFields {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(request)
         // Versions start at 1, so 0 can encode `nil`.
         writer.writeVarint(ifVersion ?? 0)
@@ -46,8 +41,7 @@ extension SetFields {
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         request = try reader.readRequest()
         let version = try reader.readVarint()
         ifVersion = version == 0 ? nil : version
@@ -57,29 +51,23 @@ extension SetFields {
 
 /// Removes fields.
 package struct UnsetFields: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     package var request: RequestID?
     package var names: [ArraySlice<UInt8>]
 
-    package init(handle: SessionHandle, digest: SecretDigest, names: [ArraySlice<UInt8>]) {
-        self.handle = handle
-        self.digest = digest
+    package init(id: HashedID, names: [ArraySlice<UInt8>]) {
+        self.id = id
         self.names = names
     }
-}
 
-extension UnsetFields {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(request)
         writer.write(names: names)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         request = try reader.readRequest()
         names = try reader.readNames()
     }
@@ -87,29 +75,23 @@ extension UnsetFields {
 
 /// Reads a field and removes it. If several callers take a field, only one gets the value.
 package struct TakeField: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     package var request: RequestID?
     package var name: ArraySlice<UInt8>
 
-    package init(handle: SessionHandle, digest: SecretDigest, name: ArraySlice<UInt8>) {
-        self.handle = handle
-        self.digest = digest
+    package init(id: HashedID, name: ArraySlice<UInt8>) {
+        self.id = id
         self.name = name
     }
-}
 
-extension TakeField {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(request)
         writer.writeLengthPrefixed(name)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         request = try reader.readRequest()
         name = try reader.readLengthPrefixed(limit: Limits.fieldNameBytes)
     }
@@ -117,7 +99,7 @@ extension TakeField {
 
 extension StateMachine {
     mutating func apply(_ set: SetFields) -> Outcome {
-        withLiveSession(set.handle, set.digest) { $0.set($1, set) }
+        withLiveSession(set.id) { $0.set($1, set) }
     }
 
     private mutating func set(_ record: RecordID, _ set: SetFields) -> Outcome {
@@ -135,7 +117,7 @@ extension StateMachine {
     }
 
     mutating func apply(_ unset: UnsetFields) -> Outcome {
-        withLiveSession(unset.handle, unset.digest) { $0.unset($1, unset) }
+        withLiveSession(unset.id) { $0.unset($1, unset) }
     }
 
     private mutating func unset(_ record: RecordID, _ unset: UnsetFields) -> Outcome {
@@ -153,7 +135,7 @@ extension StateMachine {
     }
 
     mutating func apply(_ take: TakeField) -> Outcome {
-        withLiveSession(take.handle, take.digest) { $0.take($1, take) }
+        withLiveSession(take.id) { $0.take($1, take) }
     }
 
     private mutating func take(_ record: RecordID, _ take: TakeField) -> Outcome {

@@ -12,23 +12,20 @@ import Keyspace
 
 /// Ends a guest's session for the login with the handle `login`.
 package struct HandOver: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     package var login: SessionHandle
 
-    package init(handle: SessionHandle, digest: SecretDigest, login: SessionHandle) {
-        (self.handle, self.digest, self.login) = (handle, digest, login)
+    package init(id: HashedID, login: SessionHandle) {
+        (self.id, self.login) = (id, login)
     }
 
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(login)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         login = try reader.readHandle()
     }
 }
@@ -54,7 +51,7 @@ package struct AdoptFields: Equatable, Sendable {
 
 extension StateMachine {
     mutating func apply(_ handOver: HandOver) -> Outcome {
-        let outcome = withLiveSession(handOver.handle, handOver.digest) { machine, record in
+        let outcome = withLiveSession(handOver.id) { machine, record in
             let session = SessionView(payload: machine.records.payload(record))
             // The fields of a login, such as its role, must not pass to the next user of a browser.
             let isGuest =
@@ -67,7 +64,8 @@ extension StateMachine {
             machine.end(record, .handedOver(to: handOver.login))
             return .handedOver(session.fields)
         }
-        guard case .ended = outcome, let guest = lastTombstone(after: handOver.handle)?.tail.guest,
+        guard case .ended = outcome,
+            let guest = lastTombstone(after: handOver.id.handle)?.tail.guest,
             guest.login == handOver.login
         else { return outcome }
         return .handedOver(guest.fields)

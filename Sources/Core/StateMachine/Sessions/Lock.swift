@@ -8,13 +8,12 @@
 // with each write made under the lock, and the target system rejects lower numbers. A free lock is
 // reserved for the first caller in the queue, as long as that caller keeps polling.
 
-package import Bytes
+import Bytes
 package import Keyspace
 
 /// Requests a session's lock, or polls for it while queued.
 package struct LockSession: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     /// Identifies the caller across retries, so that it keeps its position in the queue.
     package var request: RequestID
     /// Maximum time to hold the lock; greater than zero.
@@ -23,33 +22,22 @@ package struct LockSession: Equatable, Sendable {
     /// in the queue.
     package var waits: Bool
 
-    package init(
-        handle: SessionHandle,
-        digest: SecretDigest,
-        request: RequestID,
-        lease: Milliseconds,
-        waits: Bool
-    ) {
-        self.handle = handle
-        self.digest = digest
+    package init(id: HashedID, request: RequestID, lease: Milliseconds, waits: Bool) {
+        self.id = id
         self.request = request
         self.lease = lease
         self.waits = waits
     }
-}
 
-extension LockSession {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(request)
         writer.writeVarint(lease.count)
         writer.write(waits)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         guard let request = try reader.readRequest() else {
             throw .invalid("a lock request without an id")
         }
@@ -61,27 +49,21 @@ extension LockSession {
 
 /// Releases a lock before its lease expires.
 package struct UnlockSession: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     package var fence: UInt64
 
-    package init(handle: SessionHandle, digest: SecretDigest, fence: UInt64) {
-        self.handle = handle
-        self.digest = digest
+    package init(id: HashedID, fence: UInt64) {
+        self.id = id
         self.fence = fence
     }
-}
 
-extension UnlockSession {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.writeVarint(fence)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         fence = try reader.readVarint()
     }
 }
@@ -102,7 +84,6 @@ struct SessionLock: Equatable, Sendable {
     /// Waiting callers, next one first.
     var queue: [Claim] = []
 
-    /// Removes expired claims.
     mutating func removeExpired(at time: MachineTime) {
         if let holder, holder.until <= time { self.holder = nil }
         queue.removeAll { $0.until <= time }
@@ -112,11 +93,11 @@ struct SessionLock: Equatable, Sendable {
 extension StateMachine {
     mutating func apply(_ lock: LockSession) -> Outcome {
         guard lock.lease > .zero else { return .refused(.zeroLifetime) }
-        return withLiveSession(lock.handle, lock.digest) { $0.lock($1, lock) }
+        return withLiveSession(lock.id) { $0.lock($1, lock) }
     }
 
     mutating func apply(_ unlock: UnlockSession) -> Outcome {
-        withLiveSession(unlock.handle, unlock.digest) { $0.unlock($1, unlock.fence) }
+        withLiveSession(unlock.id) { $0.unlock($1, unlock.fence) }
     }
 
     /// Grants the lock if it is free and no other caller is ahead. Otherwise queues the caller if

@@ -9,7 +9,6 @@
 package import Bytes
 import Keyspace
 
-/// One misuse of an id.
 package struct Misuse: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         /// The session is alive, and the presented properties do not match its binding.
@@ -21,13 +20,7 @@ package struct Misuse: Equatable, Sendable {
     package var handle: SessionHandle
     package var kind: Kind
     /// The presented address; empty if none was given.
-    package var ip: ArraySlice<UInt8>
-
-    package init(handle: SessionHandle, kind: Kind, ip: ArraySlice<UInt8> = []) {
-        self.handle = handle
-        self.kind = kind
-        self.ip = ip
-    }
+    package var ip: ArraySlice<UInt8> = []
 }
 
 extension Misuse {
@@ -108,9 +101,7 @@ extension StateMachine {
         guard ends else { return }
         revoke(live, RevocationNote(reason: Array("an old id was used".utf8)[...]), at: time)
     }
-}
 
-extension StateMachine {
     /// Whether a request with this rotated id may still be an honest one, regardless of what has
     /// happened to its successor since. Without a grace period such requests are refused, but they
     /// were on their way all the same.

@@ -11,18 +11,8 @@
 //
 // A child must never be valid when its parent is not.
 
-package import Bytes
+import Bytes
 import Keyspace
-
-/// The presented id of a parent.
-package struct ParentID: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
-
-    package init(handle: SessionHandle, digest: SecretDigest) {
-        (self.handle, self.digest) = (handle, digest)
-    }
-}
 
 extension RevocationNote {
     static let parentEnded = RevocationNote(reason: ArraySlice("its parent has ended".utf8))
@@ -31,7 +21,7 @@ extension RevocationNote {
 
 extension StateMachine {
     /// Returns the session of `id` if it can be the parent of this login.
-    mutating func parent(_ id: ParentID, of create: CreateSession) -> RecordID? {
+    mutating func parent(_ id: HashedID, of create: CreateSession) -> RecordID? {
         guard let presented = unexpiredRecord(id.handle, id.digest),
             let record = isSession(presented) ? presented : sharedSuccessor(of: presented)
         else { return nil }

@@ -68,9 +68,7 @@ package struct RefreshSession: Equatable, Sendable {
         (self.handle, self.family, self.token) = (handle, family, token)
         (self.nextID, self.nextToken, self.seed) = (nextID, nextToken, seed)
     }
-}
 
-extension RefreshSession {
     func encode(into writer: inout ByteWriter) {
         writer.write(handle)
         writer.write(family)

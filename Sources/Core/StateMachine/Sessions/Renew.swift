@@ -7,37 +7,26 @@ package import Keyspace
 
 /// A use of a session that also sets new timeouts.
 package struct RenewSession: Equatable, Sendable {
-    package var handle: SessionHandle
-    package var digest: SecretDigest
+    package var id: HashedID
     /// A new idle timeout; `nil` keeps the old one, zero removes it.
     package var idle: Milliseconds?
     /// A new absolute timeout from now; `nil` keeps the old one.
     package var lifetime: Milliseconds?
 
-    package init(
-        handle: SessionHandle,
-        digest: SecretDigest,
-        idle: Milliseconds?,
-        lifetime: Milliseconds?
-    ) {
-        self.handle = handle
-        self.digest = digest
+    package init(id: HashedID, idle: Milliseconds?, lifetime: Milliseconds?) {
+        self.id = id
         self.idle = idle
         self.lifetime = lifetime
     }
-}
 
-extension RenewSession {
     func encode(into writer: inout ByteWriter) {
-        writer.write(handle)
-        writer.write(digest)
+        writer.write(id)
         writer.write(idle)
         writer.write(lifetime)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        handle = try reader.readHandle()
-        digest = try reader.readDigest()
+        id = try reader.readID()
         idle = try reader.readOptionalDuration()
         lifetime = try reader.readOptionalDuration()
     }
@@ -69,9 +58,7 @@ extension StateMachine {
     /// Restarts a session's idle timeout, and sets new timeouts if the request has any. The policy
     /// caps both timeouts.
     mutating func apply(_ renew: RenewSession) -> Outcome {
-        withLiveSession(renew.handle, renew.digest) { machine, record in
-            machine.renew(record, renew)
-        }
+        withLiveSession(renew.id) { $0.renew($1, renew) }
     }
 
     private mutating func renew(_ record: RecordID, _ renew: RenewSession) -> Outcome {

@@ -5,13 +5,8 @@ import Keyspace
 
 /// Reason and actor of a revocation.
 package struct RevocationNote: Equatable, Sendable {
-    package var reason: ArraySlice<UInt8>
-    package var actor: ArraySlice<UInt8>
-
-    package init(reason: ArraySlice<UInt8> = [], actor: ArraySlice<UInt8> = []) {
-        self.reason = reason
-        self.actor = actor
-    }
+    package var reason: ArraySlice<UInt8> = []
+    package var actor: ArraySlice<UInt8> = []
 
     /// A copy with its own storage, for notes that outlive the log entry.
     var copied: RevocationNote {
@@ -45,9 +40,7 @@ package struct RevokeSession: Equatable, Sendable {
         self.digest = digest
         self.note = note
     }
-}
 
-extension RevokeSession {
     var level: ClusterLevel { family == nil && subject == nil ? .first : .third }
 
     func encode(into writer: inout ByteWriter) {

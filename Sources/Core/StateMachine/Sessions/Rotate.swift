@@ -72,9 +72,7 @@ package struct RotateSession: Equatable, Sendable {
         self.sealedSecret = sealedSecret
         self.grace = grace
     }
-}
 
-extension RotateSession {
     var level: ClusterLevel {
         client?.place != nil ? .fifth : methods == nil && seed == nil ? .first : .third
     }
@@ -142,7 +140,6 @@ package struct Login: Equatable, Sendable {
 
 /// The link from a rotated id to its successor.
 struct SuccessorLink: Equatable, Sendable {
-    /// The sequence number of the rotated session.
     var rotatedSequence: UInt64
     /// The successor's handle.
     var handle: SessionHandle

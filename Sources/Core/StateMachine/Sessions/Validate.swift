@@ -49,7 +49,6 @@ package struct ValidateSession: Sendable {
             && view.countsUses
     }
 
-    /// The follow-up if the session has ended.
     fileprivate var afterEnd: FollowUp { misuse(.afterEnd) }
 
     /// Returns the follow-up for a misuse, which is logged only if the purpose is `use`.
@@ -226,7 +225,6 @@ extension StateMachine {
     }
 }
 
-/// The purpose of a validation.
 package enum ValidatePurpose: Equatable, Sendable {
     /// A request from the session's holder; restarts the idle timeout.
     case use

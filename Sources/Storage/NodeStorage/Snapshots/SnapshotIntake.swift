@@ -56,7 +56,7 @@ struct SnapshotIntake {
     /// Stores a chunk, and reports `chunkStored`. Returns `true` if it was the last chunk: then
     /// call `finish`.
     mutating func store(
-        _ chunk: ReceivedChunk,
+        _ chunk: SnapshotChunk,
         of group: GroupID,
         for reactor: any GroupOwner
     ) -> Bool {
@@ -85,7 +85,7 @@ struct SnapshotIntake {
 
     /// Checks the complete snapshot, which ends with the chunk `last`, and makes it durable.
     mutating func finish(
-        _ last: ReceivedChunk,
+        _ last: SnapshotChunk,
         of group: GroupID,
         freesOldState: Bool,
         for reactor: any GroupOwner
@@ -131,7 +131,7 @@ struct SnapshotIntake {
     }
 
     private mutating func abandon(
-        _ chunk: ReceivedChunk,
+        _ chunk: SnapshotChunk,
         _ error: LogStoreError,
         _ group: GroupID,
         _ reactor: any GroupOwner
@@ -174,7 +174,7 @@ struct SnapshotIntake {
 
     /// Requests the snapshot again after a pause, so that the leader does not resend it in a tight
     /// loop.
-    private func retryLater(for chunk: ReceivedChunk, _ group: GroupID, _ reactor: any GroupOwner) {
+    private func retryLater(for chunk: SnapshotChunk, _ group: GroupID, _ reactor: any GroupOwner) {
         if space.level == .ample { space.faults.record(.transfers) }
         reactor.loop.scheduleTask(in: .nanoseconds(Limits.snapshotRetryPause)) {
             reactor.notify(group) { $0.snapshotDamaged(chunk.mark.position) }

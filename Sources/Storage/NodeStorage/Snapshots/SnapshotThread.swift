@@ -468,7 +468,7 @@ package final class SnapshotThread: @unchecked Sendable {
     /// Stores a chunk of a leader's snapshot; after the last one, reports `snapshotReceived` or
     /// `snapshotDamaged`.
     package func store(
-        _ chunk: ReceivedChunk,
+        _ chunk: SnapshotChunk,
         of group: GroupID,
         replacing bytes: Int,
         for reactor: any GroupOwner

@@ -6,7 +6,9 @@ import Checkers
 import Keyspace
 import PeerWire
 import RaftCore
+import RaftInvariants
 import Replica
+import StateInvariants
 import StateMachine
 
 extension Simulator {

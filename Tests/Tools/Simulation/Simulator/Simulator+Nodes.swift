@@ -3,6 +3,7 @@
 import Bytes
 import PeerWire
 import RaftCore
+import RaftInvariants
 import Replica
 import StateMachine
 

@@ -163,7 +163,7 @@ extension Simulator {
 
     // MARK: Snapshots from the leader
 
-    func storeChunk(_ chunk: ReceivedChunk, _ node: SimNode, _ process: Process) {
+    func storeChunk(_ chunk: SnapshotChunk, _ node: SimNode, _ process: Process) {
         counts[.chunks] += 1
         if chunk.offset == 0 {
             process.incoming = Process.IncomingFile(mark: chunk.mark, bytes: [])

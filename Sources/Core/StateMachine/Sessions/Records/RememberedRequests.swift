@@ -85,7 +85,6 @@ struct RememberedRequest: Equatable, Sendable {
     var id: RequestID
     var answer: Answer
 
-    /// Bytes of the remembered value.
     var valueBytes: Int {
         if case .taken(let value?) = answer { value.count } else { 0 }
     }

@@ -1,5 +1,7 @@
 // A client authenticates with the secret of its session id. This module sees only its SHA-256.
 
+package import Bytes
+
 /// SHA-256 of a session's secret: 32 bytes as four little-endian words.
 ///
 /// Comparison takes constant time, so that response times reveal nothing about the stored bytes.
@@ -28,6 +30,16 @@ package struct SecretDigest: Equatable, Sendable {
 extension SecretDigest: CustomStringConvertible {
     /// Redacted, so that the digest cannot appear in a log line by accident.
     package var description: String { "SecretDigest(redacted)" }
+}
+
+/// A presented id, as the log has it: the secret is replaced by its digest.
+package struct HashedID: Equatable, Sendable {
+    package var handle: SessionHandle
+    package var digest: SecretDigest
+
+    package init(_ handle: SessionHandle, _ digest: SecretDigest) {
+        (self.handle, self.digest) = (handle, digest)
+    }
 }
 
 /// The first half of a `SecretDigest`. A session with refresh tokens stores four.

@@ -160,7 +160,6 @@ extension SessionView {
         return payload.count - reader.remaining
     }
 
-    /// Returns the session with its tail replaced.
     func with(_ tail: SessionTail) -> SessionView {
         SessionView(payload[..<tailStart], endingIn: tail)
     }

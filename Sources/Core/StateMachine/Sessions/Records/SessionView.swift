@@ -72,7 +72,6 @@ package struct SessionView: Equatable, Sendable {
         return readFieldCount(&reader)
     }
 
-    /// The offset of the fields.
     var fieldsStart: Int { payload.count - reader(after: Self.stringCount).remaining }
 
     /// The total length of all strings before the fields, without length prefixes.
@@ -99,7 +98,6 @@ package struct SessionView: Equatable, Sendable {
         return (try? SessionLayout.readRequests(&reader)) ?? []
     }
 
-    /// The offset of the lock.
     var lockStart: Int {
         var reader = readerAfterFields()
         _ = try? SessionLayout.readRequests(&reader)
@@ -118,13 +116,11 @@ package struct SessionView: Equatable, Sendable {
         return payload.count - reader.remaining
     }
 
-    /// The session's binding state.
     var bindingRecord: BindingRecord {
         var reader = ByteReader(payload[bindingStart...])
         return (try? SessionLayout.readBinding(&reader)) ?? BindingRecord()
     }
 
-    /// The offset of the predecessor.
     var predecessorStart: Int {
         var reader = ByteReader(payload[bindingStart...])
         _ = try? SessionLayout.readBinding(&reader)
@@ -137,7 +133,6 @@ package struct SessionView: Equatable, Sendable {
         return (try? SessionLayout.readPredecessor(&reader)) ?? nil
     }
 
-    /// Returns one field's value, or `nil`.
     package func field(_ name: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
         var reader = reader(after: Self.stringCount)
         for _ in 0..<readFieldCount(&reader) {

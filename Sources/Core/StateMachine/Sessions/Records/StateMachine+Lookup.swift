@@ -99,13 +99,12 @@ extension StateMachine {
     /// period resolves to its successor. If there is no live session, returns `sessionNotFound` or
     /// `ended`.
     mutating func withLiveSession(
-        _ handle: SessionHandle,
-        _ digest: SecretDigest,
+        _ id: HashedID,
         _ command: (inout StateMachine, RecordID) -> Outcome
     ) -> Outcome {
-        guard let record = unexpiredRecord(handle, digest) else { return .sessionNotFound }
+        guard let record = unexpiredRecord(id.handle, id.digest) else { return .sessionNotFound }
         guard records.kind(record) == .tombstone else {
-            let end = SessionView(payload: records.payload(record)).end(ofID: digest) ?? .latest
+            let end = SessionView(payload: records.payload(record)).end(ofID: id.digest) ?? .latest
             return end > time ? command(&self, record) : .ended(.expired)
         }
         let tombstone = TombstoneView(payload: records.payload(record))

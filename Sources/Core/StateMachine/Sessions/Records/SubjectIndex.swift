@@ -10,7 +10,7 @@ import Keyspace
 
 struct SubjectIndex: Sendable {
     /// Most subjects have one session, for which an array would take 48 bytes more.
-    private enum List {
+    enum List {
         case one(RecordID)
         /// At least two sessions, or none at an unused position.
         case several([RecordID])
@@ -32,7 +32,7 @@ struct SubjectIndex: Sendable {
 
     /// Maps a subject's hash to its position in `lists`, which is stored in `Entry.record`.
     var index = HashIndex()
-    private var lists = PagedArray<List>()
+    private(set) var lists = PagedArray<List>()
     /// The unused positions in `lists`.
     private var free = PagedArray<RecordID>()
     /// Subjects with at least two sessions.
@@ -114,12 +114,5 @@ struct SubjectIndex: Sendable {
             if stored.span.bytes.isEqual(to: subject.span.bytes) { return entry.record }
         }
         return nil
-    }
-}
-
-extension SubjectIndex {
-    /// All lists in arbitrary order, for checks.
-    var allLists: [[RecordID]] {
-        (0..<index.bucketCount).flatMap { index.bucket($0).map { lists[Int($0.record)].sessions } }
     }
 }

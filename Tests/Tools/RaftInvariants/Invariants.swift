@@ -1,6 +1,8 @@
 // Checks the invariants of a single node and of its state transitions. Tests run these checks after
 // every step. Invariants that span nodes (figure 3 of the paper) are defined in the tests.
 
+package import RaftCore
+
 extension RaftNode {
     /// How many of the newest entries a check examines, so that it is cheap on a long log.
     private static let checkedEntriesMax: UInt64 = 32
@@ -30,7 +32,7 @@ extension RaftNode {
         case .candidate: return vote == id ? nil : "a candidate has not voted for itself"
         case .follower, .preCandidate:
             if leader == id { return "a node that does not lead follows itself" }
-            return leaderState.progress.isEmpty ? nil : "a node that does not lead tracks progress"
+            return progress.isEmpty ? nil : "a node that does not lead tracks progress"
         }
     }
 
@@ -38,10 +40,10 @@ extension RaftNode {
         if leader != id { return "a leader follows another node" }
         if vote != id { return "a leader has not voted for itself" }
         if sawStaleCandidate { return "a leader remembers a stale candidate" }
-        if leaderState.progress.map(\.id) != membership.members.map(\.id) {
+        if progress.map(\.id) != membership.members.map(\.id) {
             return "progress does not match the members"
         }
-        for follower in leaderState.progress {
+        for follower in progress {
             if follower.match >= follower.next { return "match is not before next" }
             if follower.match > log.last.index { return "match is after the end of the log" }
             if follower.id == id, follower.match > log.durable {
@@ -49,7 +51,7 @@ extension RaftNode {
             }
         }
         var queueNumbers: Set<UInt64> = []
-        for case .snapshot(let transfer) in leaderState.progress.map(\.state) {
+        for case .snapshot(let transfer) in progress.map(\.state) {
             if !queueNumbers.insert(transfer.queueNumber).inserted {
                 return "two transfers have the same queue number"
             }

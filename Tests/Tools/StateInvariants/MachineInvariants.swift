@@ -1,8 +1,10 @@
 // Checks the invariants that must hold between commands. A check reads the whole state, so only
-// tests run it, after every step.
+// tests run it, after every step. It needs `@testable`, and so a debug build.
 
+#if DEBUG
 import Bytes
-import Keyspace
+@testable import Keyspace
+@testable package import StateMachine
 
 extension StateMachine {
     /// Returns a description of each violation; empty if all invariants hold.
@@ -20,35 +22,6 @@ extension StateMachine {
         violations.append(contentsOf: records.wheel.checkInvariants())
         if records.wheel.current > time { violations.append("the wheel is ahead of machine time") }
         return violations
-    }
-
-    /// Recomputes the digest sum of all records, for comparison with the running sum.
-    package func recomputedDigestSum() -> UInt64 {
-        var sum: UInt64 = 0
-        for id in usedRecords {
-            let deadline = records.deadline(id)
-            sum &+= DigestFunction.contribution(records.payload(id), deadline: deadline)
-        }
-        return sum
-    }
-
-    /// Whether every record still has the bytes that were written.
-    package var areRecordsIntact: Bool { recomputedDigestSum() == records.digestSum }
-
-    /// Flips a bit of a value without updating the digest, to simulate memory corruption. Returns
-    /// `false` if there is no value.
-    package mutating func flipBit() -> Bool {
-        let value = usedRecords.last {
-            [.value, .string].contains(records.kind($0))
-                && !ValueLayout.value(of: records.payload($0)).isEmpty
-        }
-        guard let value else { return false }
-        records.flipBit(records.payload(value).count * 8 - 1, of: value)
-        return true
-    }
-
-    private var usedRecords: [RecordID] {
-        (0..<records.slots).map { RecordID($0) }.filter { !records.payload($0).isEmpty }
     }
 
     /// Checks that every record's bytes match its kind.
@@ -223,3 +196,11 @@ extension StateMachine {
         if listed != sessions.count - tombstones { violations.append("a session is in no list") }
     }
 }
+
+extension SubjectIndex {
+    /// All lists in arbitrary order, for checks.
+    var allLists: [[RecordID]] {
+        (0..<index.bucketCount).flatMap { index.bucket($0).map { lists[Int($0.record)].sessions } }
+    }
+}
+#endif
