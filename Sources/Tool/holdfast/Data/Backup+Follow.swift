@@ -3,6 +3,7 @@
 import Bytes
 import ClusterStatus
 import HoldfastAdmin
+import HoldfastClient
 import LogStore
 import NodeBasics
 import UnixSignals
