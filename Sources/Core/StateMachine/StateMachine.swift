@@ -269,8 +269,8 @@ package struct StateMachine: Sendable {
         )
     }
 
-    /// The sessions as users count them: also the keys of middlewares.
-    package var sessionCount: Int { gauges.sessions + keyspace.sessionKeys.keyCount }
+    /// Counts the sessions as users do, with the keys of middlewares. It visits all records.
+    package func countSessions() -> Int { gauges.sessions + keyspace.countSessionKeys() }
 
     package var eventBytes: Int { events.byteCount }
     package var memoryBytes: Int {

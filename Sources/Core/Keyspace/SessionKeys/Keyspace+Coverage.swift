@@ -155,6 +155,11 @@ extension Keyspace {
         return counts
     }
 
+    /// Visits all records. `keyCount` is incomplete for some entries after a change of the rules.
+    package func countSessionKeys() -> Int {
+        (0..<RecordID(records.slots)).count { rule(ofListed: $0) != nil }
+    }
+
     private func rule(ofListed record: RecordID) -> Int? {
         listedKey(record).flatMap { rule(of: $0, format(of: record, $0)) }
     }

@@ -51,7 +51,7 @@ extension Reactor {
         }
         status.sessionKeys = group.replica.machine.keyspace.sessionKeys.keyCount
         status.marks = group.replica.machine.keyspace.sessionKeys.markCount
-        status.sessions = group.replica.inspect { $0.machine.sessionCount }
+        status.sessions = gauges.sessions + status.sessionKeys
         (status.memoryBytes, status.datasetBytes) = (gauges.memoryBytes, gauges.payloadBytes)
         status.memoryParts = group.replica.machine.memoryParts
         status.trimmedCount = group.replica.trimmedCount

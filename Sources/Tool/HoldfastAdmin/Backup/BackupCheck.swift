@@ -44,7 +44,7 @@ package struct BackupCheck: Sendable {
                     continue
                 }
                 let machine = try backup.stateMachine(of: number)
-                sessions += machine.sessionCount
+                sessions += machine.countSessions()
                 values += machine.gauges.values
             }
         } catch {

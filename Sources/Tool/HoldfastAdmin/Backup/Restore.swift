@@ -258,7 +258,7 @@ package struct Restore {
                 try checkFirstDatabase(isTogether: machine.isTogether)
                 summary.isTogether = machine.isTogether
             }
-            summary.sessions += machine.sessionCount
+            summary.sessions += machine.countSessions()
             summary.values += machine.gauges.values
             for word in [machine.digest.rawValue, mark.position.term.rawValue] { state.write(word) }
             state.write(mark.position.index.rawValue)

@@ -48,7 +48,7 @@ package struct Salvage {
                 parts.map { part in
                     (
                         part.machine.dateOffset.date(of: part.machine.time)
-                            .millisecondsSince1970, part.machine.sessionCount
+                            .millisecondsSince1970, part.machine.countSessions()
                     )
                 }
             )
