@@ -68,7 +68,6 @@ package enum JSON: Sendable, ExpressibleByDictionaryLiteral, ExpressibleByArrayL
         }
     }
 
-    /// Quotes and escapes `text` as a JSON string.
     package static func quote(_ text: String) -> String {
         let backslash = UInt8(ascii: "\\")
         var quoted = [UInt8(ascii: "\"")]

@@ -41,7 +41,6 @@ package enum CommandScope: Sendable {
     case cluster
 }
 
-/// One row of the command table.
 package struct CommandRow: Sendable {
     typealias Parser = @Sendable (RequestReader) -> (RequestFrame) throws(ErrorReply) -> Operation
 

@@ -97,6 +97,5 @@ extension ByteBuffer {
         writeRESP(bytesMax: RESPWriter.bulkBytesMax(bytes.count)) { $0.bulk(bytes) }
     }
 
-    /// Writes CRLF.
     mutating func writeLineEnd() { writeInteger(UInt16(0x0d0a)) }
 }

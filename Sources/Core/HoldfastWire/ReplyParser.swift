@@ -97,7 +97,6 @@ package struct ReplyParser: Sendable {
     /// bytes fed.
     var movedBytes: Int { input.movedBytes }
 
-    /// Appends all of `bytes`.
     package mutating func feed(_ bytes: inout ByteBuffer) {
         input.append(&bytes)
         if case .failed = state { input = ReceiveBuffer() }

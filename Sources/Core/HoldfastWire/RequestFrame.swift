@@ -77,7 +77,6 @@ package struct RequestFrame: Sendable {
     /// The length of the whole request.
     package var byteCount: Int { bytes.readableBytes }
 
-    /// Returns the length of an argument.
     package func byteCount(_ index: Int) -> Int { Int(ranges[index].count) }
 
     @usableFromInline func range(_ index: Int) -> Range<Int> { ranges[index].range }

@@ -37,7 +37,6 @@ package enum ParsedRequest: Sendable {
     case webRequest
 }
 
-/// Parses the requests of one connection.
 package struct RequestParser: Sendable {
     private enum State: Sendable {
         /// Between requests. The header of a non-empty array leads to `length`.

@@ -18,9 +18,7 @@ package struct Incarnation: RawRepresentable, Hashable, Sendable {
 
 /// The handshake with which a node identifies itself to a peer.
 package struct Hello: Hashable, Sendable {
-    /// The sender's cluster.
     package var cluster: ClusterID
-    /// The sender's id.
     package var node: NodeID
     /// The number of Raft groups. Both sides must distribute the hash slots over the same number.
     package var groupCount: UInt16

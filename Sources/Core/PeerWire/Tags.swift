@@ -11,7 +11,6 @@ enum FrameKind: UInt8 {
     case reply = 6
 }
 
-/// The kind of a `Message.Body`.
 enum BodyTag: UInt8 {
     case preVoteRequest = 1
     case preVoteResponse = 2
@@ -66,7 +65,6 @@ enum EntryTag: UInt8 {
     case membership = 2
 }
 
-/// The kind of an `AppendResponse`.
 enum AppendResponseTag: UInt8 {
     case accepted = 0
     case rejected = 1

@@ -19,7 +19,6 @@ struct AskedRead: Sendable {
     var token: ReadToken
 }
 
-/// A read request at the leader.
 struct QueuedReadRequest: Sendable {
     var follower: NodeID
     var id: UInt64

@@ -2,7 +2,6 @@
 // proposals, brings the target's log up to its own, and tells it to start an election at once. If
 // there is no new leader after about an election timeout, the leader cancels the transfer.
 
-/// A leadership transfer in progress.
 struct Transfer: Hashable, Sendable {
     var target: NodeID
     var isTimeoutNowSent: Bool

@@ -18,7 +18,6 @@ package struct MembershipHistory: Hashable, Sendable {
         changes = [Change(index: mark.position.index, membership: mark.membership)]
     }
 
-    /// The membership in force.
     var current: Membership { changes[changes.count - 1].membership }
 
     /// The index of the entry or snapshot that contains the current membership.

@@ -110,7 +110,6 @@ package struct AppendRequest: Hashable, Sendable {
     /// Consecutive entries from `previous.index + 1`. Empty if the leader only checks whether a
     /// stalled follower has `previous`.
     package var entries: [Entry]
-    /// The leader's commit index.
     package var commit: LogIndex
 
     package init(previous: LogPosition, entries: [Entry], commit: LogIndex) {
@@ -197,7 +196,6 @@ package struct SnapshotMark: Hashable, Sendable {
 /// InstallSnapshot (Raft figure 13): one chunk of the leader's snapshot.
 package struct SnapshotChunk: Hashable, Sendable {
     package var mark: SnapshotMark
-    /// The offset of `bytes` in the snapshot.
     package var offset: UInt64
     package var bytes: ArraySlice<UInt8>
     package var isLast: Bool

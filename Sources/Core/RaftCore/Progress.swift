@@ -16,7 +16,6 @@
 // Invariant: match < next. Acknowledged entries are on the follower's disk, so match only decreases
 // when the follower reports a loss.
 
-/// One follower's progress.
 package struct Progress: Hashable, Sendable {
     package enum State: Hashable, Sendable {
         case probe(Probe)

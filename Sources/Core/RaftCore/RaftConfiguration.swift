@@ -28,7 +28,6 @@ package struct ElectionHints: Hashable, Sendable {
 
 /// The configuration of one group on one node. The driver defines the length of a tick.
 package struct RaftConfiguration: Sendable {
-    /// This node.
     package var id: NodeID
     /// Ticks without a message from a leader before a follower campaigns. Normally each node draws
     /// its timeout from `electionTicks ..< 2 * electionTicks` (Raft section 5.2); `priority` and

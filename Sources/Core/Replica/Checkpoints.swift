@@ -23,7 +23,6 @@ import StateMachine
 struct Checkpoints: Sendable {
     /// The number of entries from one checkpoint to the next.
     private let interval: UInt64
-    /// The log index of the next checkpoint.
     private(set) var next: LogIndex
     /// The most recent digests, ascending by index.
     private var history: [Fingerprint] = []

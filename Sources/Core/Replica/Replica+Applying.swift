@@ -26,7 +26,6 @@ struct EntryInProgress: Sendable {
     var room = EntryRoom()
     /// Whether it has changed the state. Until then it waits for its room.
     var hasBegun = false
-    /// The number of the next command.
     var next = 0
     /// Whether that command is running as a `LongCommand`.
     var isWaiting = false

@@ -156,7 +156,6 @@ struct SnapshotPolicy: Sendable {
         logBytes(at: applied) + (isStoring ? replacedBytes : 0)
     }
 
-    /// Records that a snapshot at `applied` was started.
     mutating func recordStarted(at applied: LogIndex) {
         precondition(!isStoring, "one snapshot at a time")
         isStoring = true

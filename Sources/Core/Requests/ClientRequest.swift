@@ -12,7 +12,6 @@ package struct ReplyTarget: Hashable, Sendable {
     package var reactor: Int
     /// The client's id on that reactor.
     package var connection: UInt64
-    /// The request's sequence number on its connection.
     var sequence: UInt64
     var step = 0
 }

@@ -19,7 +19,6 @@ package import StateMachine
 package final class NodeView {
     package let groupCount: Int
     package let clients: ClientTable
-    /// The reactor's index.
     package let index: Int
     /// The cluster's number in the cursors of events.
     let cluster: UInt64

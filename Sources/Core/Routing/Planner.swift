@@ -39,7 +39,6 @@ package struct Planner {
     /// For each pair of nodes, the number of groups that both hold.
     private var shared: [[Int]]
 
-    /// Creates a planner for nodes with their zones.
     package init(_ nodes: [NodeID: String?], replicas: Int) throws(PlanError) {
         ids = nodes.keys.sorted()
         let names = ids.map { nodes[$0] ?? nil }

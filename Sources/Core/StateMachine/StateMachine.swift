@@ -35,7 +35,6 @@ package struct StateMachine: Sendable {
     var agents = SharedAgents()
     /// The records of `KnownDevices`, by subject.
     var deviceIndex = HashIndex()
-    /// The number of tombstones in `sessions`.
     var tombstones = 0
     /// The sequence number of the next session id, issued by a login or a rotation.
     var nextSequence: UInt64 = 1

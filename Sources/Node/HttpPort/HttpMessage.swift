@@ -21,7 +21,6 @@ package struct HttpRequest: Sendable {
     var body: [UInt8] = []
     /// Whether the client allows further requests on the connection.
     var keepsAlive = true
-    /// The client's address.
     var address = ""
     /// Whether the client is on the node's own host.
     var isLocal = false

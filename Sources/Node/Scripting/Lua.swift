@@ -8,7 +8,6 @@ import Keyspace
 import NIOCore
 import Secrets
 
-/// The limits of one run.
 package struct ScriptLimits: Sendable {
     /// Processor time. The node's event loop serves nothing else meanwhile, and a request needs a
     /// few of its turns.

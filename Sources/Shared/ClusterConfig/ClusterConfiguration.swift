@@ -57,7 +57,6 @@ package struct ClusterConfiguration: Hashable, Sendable {
 }
 
 package struct NodeConfiguration: Hashable, Sendable {
-    /// The node's name for operators.
     package var name: String
     package var id: NodeID
     /// The id as a number, as in the file.

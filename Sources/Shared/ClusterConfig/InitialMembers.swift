@@ -94,7 +94,6 @@ extension NodeConfiguration {
 }
 
 extension Membership {
-    /// Creates the members of a group that is on all of `nodes`.
     package init(bootstrap nodes: [NodeConfiguration]) {
         self.init(members: nodes.map { $0.member(.voter) })
     }

@@ -29,7 +29,6 @@ package struct GroupMembers: Hashable, Sendable {
 
     package subscript(id: NodeID) -> ListedMember? { members.first { $0.id == id } }
 
-    /// Whether the group is in joint consensus.
     package var isJoint: Bool { members.contains(where: \.role.isJoint) }
 
     /// Whether the reporting node leads the group.

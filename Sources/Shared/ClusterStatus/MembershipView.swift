@@ -153,7 +153,6 @@ package struct MembershipView: Sendable {
         }
     }
 
-    /// Returns the node's roles in the groups that it is a member of.
     package func roles(of id: NodeID) -> [MemberRole] {
         groups.compactMap { $0?[id]?.role }
     }

@@ -70,7 +70,6 @@ extension NodeReport {
         Field("removed", \.hasLeft), Field("placed", \.isPlaced), Field("restored", \.restored),
     ]
 
-    /// Returns the report's lines in a section of INFO.
     package func lines(of section: Section) -> [String] {
         let line = { (field: Field) in "\(field.name):\(field.text(self))" }
         let lines = Self.fields[section, default: []].map(line)

@@ -105,7 +105,6 @@ extension ClusterStatus {
         ]
     }
 
-    /// Returns the nodes that hold a group.
     package func holders(of group: Int) -> (voters: [NodeReport], learners: [NodeReport]) {
         guard let view = view(of: group) else { return ([], []) }
         let members = nodes.filter { view.members.contains($0.id) }

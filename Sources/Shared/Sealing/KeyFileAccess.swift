@@ -11,7 +11,6 @@ import Glibc
 struct KeyFileAccess {
     static let groupRead: mode_t = 0o040
 
-    /// All groups of the process.
     var groups: Set<gid_t>
     var isRoot = false
 

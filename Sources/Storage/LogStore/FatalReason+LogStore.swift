@@ -20,7 +20,6 @@ extension FatalReason {
     /// stored with the data.
     package init(_ error: KeySourceError) { self = .configuration("\(error)") }
 
-    /// Converts an error of the log store.
     package init(_ error: LogStoreError) {
         let text = "\(error)"
         switch error {

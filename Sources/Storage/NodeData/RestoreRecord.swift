@@ -41,7 +41,6 @@ package struct RestoreRecord: Hashable, Sendable {
         }
     }
 
-    /// Creates the record of a restore with this fingerprint.
     package init(fingerprint: UInt64, backup: Backup) {
         state = DataOrigin.state(of: fingerprint)
         self.backup = backup

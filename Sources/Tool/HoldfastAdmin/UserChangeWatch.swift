@@ -21,7 +21,6 @@ package struct UserChangeWatch {
     private(set) var finished: Set<UInt64> = []
     private var reasons: [UInt64: String] = [:]
 
-    /// Creates the watch from the cluster's status before the change.
     package init(before: ClusterStatus) {
         hadAccepted = Set(before.nodes.filter { $0.problem == nil }.map(\.id))
         halfRemoved = Set(before.halfRemoved)

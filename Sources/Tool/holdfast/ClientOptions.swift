@@ -7,7 +7,6 @@ import HoldfastWire
 import Logging
 import NodeBasics
 
-/// The options of the commands on sessions.
 struct SessionOptionsGroup: ClientOptions {
     @OptionGroup var cluster: ClusterOptions
 

@@ -10,7 +10,6 @@ import NodeBasics
 import TextFiles
 import Transport
 
-/// The configuration file.
 struct ConfigurationOptions: ParsableArguments {
     @Option(
         help: """
@@ -43,7 +42,6 @@ struct ConfigurationOptions: ParsableArguments {
     }
 }
 
-/// Credentials for the cluster.
 struct LoginOptions: ParsableArguments {
     @Option(
         help: """

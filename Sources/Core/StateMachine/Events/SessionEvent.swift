@@ -31,7 +31,6 @@ package struct EventID: Hashable, Comparable, Sendable {
     }
 }
 
-/// An event of a session or of the cluster.
 package struct SessionEvent: Equatable, Sendable {
     package enum Kind: UInt8, Sendable, CaseIterable {
         case created = 1

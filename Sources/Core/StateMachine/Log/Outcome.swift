@@ -128,7 +128,6 @@ package enum Refusal: Equatable, Sendable {
     case quotaReached
 }
 
-/// How a session ended.
 package enum SessionEnd: UInt8, Equatable, Sendable {
     case expired = 1
     case revoked = 2

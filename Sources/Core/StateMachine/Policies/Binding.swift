@@ -7,7 +7,6 @@ package import Keyspace
 
 /// The properties that a policy compares at each use of a session.
 package struct Binding: Equatable, Sendable {
-    /// The action on a mismatch.
     package enum Action: UInt8, Sendable {
         /// The id is rejected.
         case refuse = 0

@@ -57,7 +57,6 @@ package struct SessionPolicy: Equatable, Sendable {
     static let builtIn = SessionPolicy(name: Array("default".utf8)[...], revision: 0)
 }
 
-/// Ends all existing sessions of a policy.
 package struct EndPolicy: Equatable, Sendable {
     package var name: ArraySlice<UInt8>
     package var note = RevocationNote()

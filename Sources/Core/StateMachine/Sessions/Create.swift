@@ -73,7 +73,6 @@ package struct FirstToken: Equatable, Sendable {
 package enum SubjectCap: Equatable, Sendable {
     /// Only `Limits.sessionsPerSubject` applies.
     case unlimited
-    /// The login is rejected.
     case rejectAbove(UInt32)
     /// The sessions with the oldest ids are revoked.
     case evictAbove(UInt32)

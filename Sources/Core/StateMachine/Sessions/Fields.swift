@@ -7,7 +7,6 @@
 import Bytes
 import Keyspace
 
-/// One attribute of a session.
 package struct SessionField: Equatable, Sendable {
     package var name: ArraySlice<UInt8>
     package var value: ArraySlice<UInt8>
@@ -49,7 +48,6 @@ package struct SetFields: Equatable, Sendable {
     }
 }
 
-/// Removes fields.
 package struct UnsetFields: Equatable, Sendable {
     package var id: HashedID
     package var request: RequestID?
@@ -203,7 +201,6 @@ extension [SessionField] {
     }
 }
 
-/// The new fields of a session.
 struct FieldChange {
     var fields: [SessionField]
     var version: UInt64

@@ -138,12 +138,9 @@ package struct Login: Equatable, Sendable {
     }
 }
 
-/// The link from a rotated id to its successor.
 struct SuccessorLink: Equatable, Sendable {
     var rotatedSequence: UInt64
-    /// The successor's handle.
     var handle: SessionHandle
-    /// The successor's sequence number.
     var sequence: UInt64
     /// The end of the old id's grace period.
     var graceEndsAt: MachineTime

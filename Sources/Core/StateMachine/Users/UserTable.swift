@@ -80,7 +80,6 @@ package struct ChangeUser: Equatable, Sendable {
     package init(name: ArraySlice<UInt8>) { self.name = name }
 }
 
-/// An administrative change to the users.
 package enum UserCommand: Equatable, Sendable {
     case add(User)
     case change(ChangeUser)

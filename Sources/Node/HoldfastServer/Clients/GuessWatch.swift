@@ -37,7 +37,6 @@ struct GuessTally {
         return count == Limits.guessesToWarn
     }
 
-    /// Returns the count of `address` in this minute.
     func count(of address: String) -> Int { counts[address] ?? 0 }
 
     /// Starts a new minute if the current one is over.

@@ -152,7 +152,6 @@ extension Reactor {
 
     // MARK: Members
 
-    /// Applies a new membership of a group.
     func membershipChanged(_ membership: Membership, _ group: LocalGroup) {
         publish(group)
         // A move may wait for the transfer to another preferred leader.

@@ -29,7 +29,6 @@ extension NodeContext {
         ]
     }
 
-    /// Returns the history of each node.
     func historyJSON() async -> JSON {
         let histories = await knownNodes.askEach(fetchHistory).map { node, history -> JSON in
             [

@@ -10,7 +10,6 @@ import NodeCore
 import Requests
 import StateMachine
 
-/// The subscriptions of one connection.
 struct Subscriptions {
     /// The channels, or the patterns.
     fileprivate struct Topics {

@@ -33,7 +33,6 @@ struct Topic: Hashable, Sendable {
     func hash(into hasher: inout Hasher) { hasher.combine(nameHash) }
 }
 
-/// The subscribers of one topic.
 struct Audience: Sendable {
     let topic: Topic
     let clients: Set<ClientID>

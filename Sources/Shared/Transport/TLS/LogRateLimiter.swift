@@ -10,7 +10,6 @@ package final class LogRateLimiter: Sendable {
 
     package init() {}
 
-    /// Returns whether to log a problem of this kind now.
     package func shouldLog(_ problem: String, at now: NIODeadline) -> Bool {
         last.withLock { last in
             if let last = last[problem], now < last + Self.interval { return false }

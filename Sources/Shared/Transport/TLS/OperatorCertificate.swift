@@ -59,7 +59,6 @@ struct OperatorCertificate {
 }
 
 extension NIOSSLCertificate {
-    /// The DNS names in the certificate.
     var hostNames: [String] {
         _subjectAlternativeNames().filter { $0.nameType == .dnsName }
             .map { String(decoding: $0.contents, as: UTF8.self) }

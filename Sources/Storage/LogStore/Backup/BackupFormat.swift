@@ -37,7 +37,6 @@ package struct BackupHeader: Hashable, Sendable {
     }
 }
 
-/// One group's part of a backup.
 struct BackupPart: Hashable {
     var group: GroupID
     var position: LogPosition

@@ -89,7 +89,6 @@ struct Identity: Hashable {
         guard encoded == bytes else { throw .checksumMismatch }
     }
 
-    /// Creates the identity of a new directory.
     init(node: NodeIdentity, groupCount: Int) {
         format = Self.firstFormat
         self.node = node

@@ -24,7 +24,6 @@ import Bytes
 import Glibc
 import RaftCore
 
-/// The vote of one group.
 struct VoteRecord: Hashable {
     var term = Term.zero
     var vote: NodeID?

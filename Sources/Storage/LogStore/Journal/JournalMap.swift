@@ -64,7 +64,6 @@ struct JournalMap {
         self.firstRow = firstRow
     }
 
-    /// The sequence number of the next row.
     var nextRow: UInt64 { firstRow + UInt64(rowBytes.count) }
     /// Bytes that are no longer needed.
     var obsoleteBytes: Int { max(0, totalBytes - liveBytes) }

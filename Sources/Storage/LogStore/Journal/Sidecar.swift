@@ -91,7 +91,6 @@ struct Sidecar {
 }
 
 extension LogStoreError {
-    /// Creates an error for a failed system call.
     package static func systemError(_ call: String, code: Int32 = errno) -> LogStoreError {
         .io(call: call, reason: String(cString: strerror(code)))
     }

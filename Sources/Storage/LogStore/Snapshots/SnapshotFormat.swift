@@ -188,7 +188,6 @@ enum SnapshotFormat {
         else { throw .invalid("position of a snapshot") }
     }
 
-    /// Reads and validates the position of a snapshot.
     static func readPosition(_ reader: inout ByteReader) throws(DecodeError) -> LogPosition {
         let term = Term(try reader.readUInt64())
         let position = LogPosition(term: term, index: LogIndex(try reader.readUInt64()))

@@ -45,7 +45,6 @@ struct SnapshotScanner {
     private let file: ReadableFile
     /// `nil` if sections are not decrypted: then sealed sections are returned empty.
     private let keys: SealingKeys?
-    /// The encoded header.
     private let headerBytes: [UInt8]
     private var seal: SnapshotSeal?
     /// The offset of the next section.

@@ -30,7 +30,6 @@ package final class BootstrapAgreement: Sendable {
     /// The nodes that have not agreed yet.
     private let waiting: NIOLockedValueBox<Set<NodeID>>
 
-    /// The effect of a notice.
     package enum Effect: Hashable, Sendable {
         case nothing
         /// The last node has agreed: call `finish` next.

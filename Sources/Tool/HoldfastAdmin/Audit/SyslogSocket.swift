@@ -47,7 +47,6 @@ package final class SyslogSocket {
     package struct Failure: Error, CustomStringConvertible {
         package let description: String
 
-        /// Creates a failure from `errno`.
         fileprivate init(_ call: String, _ code: CInt) {
             description = "\(call): \(String(cString: strerror(code)))"
         }

@@ -11,7 +11,6 @@ import StateMachine
 /// The contents of an intact backup.
 package struct BackupCheck: Sendable {
     private let header: BackupHeader
-    /// The id of the cluster that the backup is from.
     package var cluster: String { header.cluster.text }
     package var taken: CreationTime { header.taken }
     package var groupCount: Int { header.groupCount }

@@ -23,7 +23,6 @@ package import Sealing
 
 /// Sessions to end in a restored cluster.
 package struct EndedSessions: Hashable, Sendable {
-    /// A session id that has ended.
     package struct ID: Hashable, Sendable {
         package var handle: SessionHandle
         /// The session continued under another id. If the backup has that id too, the session stays

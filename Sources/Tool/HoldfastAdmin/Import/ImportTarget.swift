@@ -100,7 +100,6 @@ package final class ImportTarget {
         return groups.compactMap { offsets[$0] }
     }
 
-    /// Returns the commands of a step on a key.
     func commands(
         _ step: ImportRules.Step,
         _ key: [UInt8],

@@ -73,7 +73,6 @@ struct SessionWorkload {
     private static let withFields = words("GETALL")
     private static let withToken = words("REFRESH")
 
-    /// Returns the login that creates the initial session `number`.
     mutating func initialLogin(_ number: Int, of subject: [UInt8], now: NIODeadline) -> [[UInt8]] {
         login(subject, isRefreshable: number % Self.refreshableOneIn == 0, now: now)
     }

@@ -146,7 +146,6 @@ extension NodeReport {
     fileprivate var level: Int { lowestLevel ?? levels.active }
 }
 
-/// The levels of the nodes that answer.
 private struct Levels {
     let status: ClusterStatus
 

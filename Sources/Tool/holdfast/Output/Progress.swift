@@ -17,7 +17,6 @@ func showProgress(_ label: String, _ done: Int, _ total: Int) {
 
 func clearProgress() { bar.withLock { writeToStandardError($0.text.clear() ?? "") } }
 
-/// The text of the progress, and its timing.
 struct ProgressText {
     let isTerminal: Bool
     private var lastShown: Duration?

@@ -32,7 +32,6 @@ struct UsersCommand: AsyncParsableCommand {
     )
 }
 
-/// The options of the commands on one user.
 struct UserOptions: ParsableArguments {
     @OptionGroup var options: ClusterWideOptions
 

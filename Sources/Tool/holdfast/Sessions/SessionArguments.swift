@@ -19,7 +19,6 @@ struct OneSession: ParsableArguments {
     @Argument(help: "The session's id, or -.")
     var id: TokenArgument
 
-    /// Prints the report that `body` returns.
     func report(_ body: (Sessions, SessionToken) async throws -> Report) async throws {
         let token = try id.token()
         try await options.run { options.show(try await body($0.sessions, token)) }
@@ -33,13 +32,11 @@ struct OneSubject: ParsableArguments {
     @Argument(help: "The subject.")
     var name: String
 
-    /// Prints the number that `body` returns.
     func count(_ label: String, _ body: (Sessions) async throws -> Int) async throws {
         try await options.run { options.show([label: .number(Int64(try await body($0.sessions)))]) }
     }
 }
 
-/// Options of commands that end sessions.
 struct EndingOptions: ParsableArguments {
     @Option(help: "The reason, for lists and events.")
     var reason: String?
@@ -48,7 +45,6 @@ struct EndingOptions: ParsableArguments {
     var by: String?
 }
 
-/// Options of commands that create an id.
 struct NewIDOptions: ParsableArguments {
     @Flag(
         name: .shortAndLong,
