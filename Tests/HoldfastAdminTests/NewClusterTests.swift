@@ -1,6 +1,7 @@
 import ClusterConfig
 import Foundation
 import NodeBasics
+import Routing
 import Sealing
 import TestKit
 import Testing
@@ -81,7 +82,7 @@ final class NewClusterTests {
     func zonesInOtherCase() throws {
         let yaml = try NewCluster(hosts: ["x", "y", "z"], replicas: 3, zones: ["a", "A", "b"]).yaml
         let running = try ClusterConfiguration(yaml: yaml, file: "f")
-        #expect(throws: PlacementError.self) { try running.initialMembers(on: running.nodes) }
+        #expect(throws: PlanError.self) { try running.initialMembers(on: running.nodes) }
     }
 
     @Test("the group of a service's directory can read the keys")

@@ -135,3 +135,18 @@ extension SealedHead {
         return writer.bytes
     }
 }
+
+/// Seals and opens with one ring.
+enum Sealer {
+    static func begin(_ ring: KeyRing, purpose: String) -> (
+        head: SealedHead, context: SealingContext
+    ) {
+        SealingKeys(ring, seals: true).begin(purpose: purpose)!
+    }
+
+    static func resume(_ head: SealedHead, _ ring: KeyRing, purpose: String) throws(SealError)
+        -> SealingContext
+    {
+        try SealingKeys(ring, seals: false).resume(head, purpose: purpose)
+    }
+}

@@ -2,6 +2,7 @@
 // without secrets.
 
 import Bytes
+import StateInvariants
 import TestKit
 import Testing
 

@@ -2,6 +2,7 @@
 
 import Bytes
 import HoldfastWire
+import StateInvariants
 import TestKit
 import Testing
 

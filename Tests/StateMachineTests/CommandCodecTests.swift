@@ -1,4 +1,5 @@
 import Bytes
+import StateInvariants
 import TestKit
 import Testing
 

@@ -1,6 +1,7 @@
 // Events: a reader that resumes from its last event gets each later event once, in order.
 
 import Bytes
+import StateInvariants
 import TestKit
 import Testing
 

@@ -3,6 +3,7 @@
 // error, or a machine whose invariants hold and that continues without a trap.
 
 import Bytes
+import StateInvariants
 import TestKit
 import Testing
 

@@ -1,6 +1,7 @@
 // Rare events outlast the routine ones.
 
 import Bytes
+import StateInvariants
 import Testing
 
 @testable import Keyspace

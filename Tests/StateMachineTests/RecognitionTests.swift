@@ -2,6 +2,7 @@
 
 import Bytes
 import HoldfastWire
+import StateInvariants
 import TestConditions
 import TestKit
 import Testing

@@ -1,6 +1,7 @@
 // Corrupted memory: `scrub` must find it even if no command touches the record, and must never
 // report a regular write (`DigestTests` checks that for every command).
 
+import StateInvariants
 import TestKit
 import Testing
 

@@ -1,6 +1,7 @@
 // Tests what cluster level 3 adds to rotations and fields, and the login of a guest.
 
 import Bytes
+import StateInvariants
 import Testing
 
 @testable import Keyspace

@@ -1,6 +1,7 @@
 // Compares the users of a cluster with a plain dictionary.
 
 import Bytes
+import StateInvariants
 import TestKit
 import Testing
 

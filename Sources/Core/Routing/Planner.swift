@@ -26,6 +26,8 @@ package struct GroupPlan: Hashable, Sendable {
 /// Why the groups cannot be placed.
 package struct PlanError: Error, Hashable, CustomStringConvertible {
     package let description: String
+
+    package init(_ description: String) { self.description = description }
 }
 
 package struct Planner {
@@ -44,8 +46,7 @@ package struct Planner {
         let names = ids.map { nodes[$0] ?? nil }
         if let bare = names.firstIndex(of: nil), names.contains(where: { $0 != nil }) {
             throw PlanError(
-                description:
-                    "node \(ids[bare].rawValue) has no zone, but others have: give every node a "
+                "node \(ids[bare].rawValue) has no zone, but others have: give every node a "
                     + "'zone', or none"
             )
         }
@@ -54,9 +55,7 @@ package struct Planner {
         }
         for (count, what) in [(ids.count, "nodes"), (Set(zones).count, "zones")]
         where count < replicas {
-            throw PlanError(
-                description: "\(replicas) replicas need \(replicas) \(what), not \(count)"
-            )
+            throw PlanError("\(replicas) replicas need \(replicas) \(what), not \(count)")
         }
         self.replicas = replicas
         loads = ids.map { _ in 0 }

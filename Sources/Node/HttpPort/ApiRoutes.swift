@@ -9,6 +9,7 @@ import ClusterConfig
 import Commands
 import HoldfastWire
 import Keyspace
+import NIOConcurrencyHelpers
 import NIOCore
 import Secrets
 import SessionAPI
@@ -167,7 +168,7 @@ struct ApiRoutes {
     private func refuse(_ problem: Problem) { answer(HttpReply(problem, at: request.path)) }
 
     private func answer(_ reply: HttpReply) {
-        exchange.server.countApiReply(reply.status)
+        exchange.server.replies.withLockedValue { $0.api[reply.status, default: 0] += 1 }
         exchange.answer(reply)
     }
 }

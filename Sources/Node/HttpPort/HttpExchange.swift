@@ -10,6 +10,7 @@
 
 import ClusterConfig
 import Commands
+import NIOConcurrencyHelpers
 package import NIOCore
 import Requests
 
@@ -40,7 +41,7 @@ package final class HttpExchange: Sendable {
     }
 
     func answerCheck(_ reply: HttpReply) {
-        server.countCheck(reply.status)
+        server.replies.withLockedValue { $0.checks[reply.status, default: 0] += 1 }
         answer(reply)
     }
 

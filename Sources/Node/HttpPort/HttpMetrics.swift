@@ -1,6 +1,7 @@
 // Writes the metrics of the HTTP port itself.
 
 package import ClusterStatus
+import NIOConcurrencyHelpers
 
 extension MetricsOutput {
     /// The metrics while the node reads its data.
@@ -28,28 +29,23 @@ extension MetricsOutput {
             "HTTP requests that were malformed or too large.",
             counts.unreadable
         )
-        let checks = http.checks
+        let replies = http.replies.withLockedValue { $0 }
         family(
             "holdfast_gateway_checks_total",
             .counter,
             "Session checks for reverse proxies, by the status of the reply."
         ) { family in
             for status in [HttpStatus.ok, .unauthorized, .forbidden, .serviceUnavailable] {
-                family.sample(["status": "\(status.rawValue)"], checks[status] ?? 0)
+                family.sample(["status": "\(status.rawValue)"], replies.checks[status] ?? 0)
             }
         }
-        let replies = http.apiReplies
         family("holdfast_api_replies_total", .counter, "Replies of the HTTP API, by status.") {
             family in
             for status in HttpStatus.allCases
             where ![.headersTooLarge, .payloadTooLarge, .tooManyRequests].contains(status) {
-                family.sample(["status": "\(status.rawValue)"], replies[status] ?? 0)
+                family.sample(["status": "\(status.rawValue)"], replies.api[status] ?? 0)
             }
         }
-        writeTokenReplies(http.tokenReplies)
-    }
-
-    private mutating func writeTokenReplies(_ replies: [TokenRoute: [HttpStatus: Int]]) {
         family(
             "holdfast_gateway_token_replies_total",
             .counter,
@@ -57,7 +53,7 @@ extension MetricsOutput {
         ) { family in
             for route in TokenRoute.allCases {
                 for status in HttpStatus.allCases {
-                    let count = replies[route]?[status] ?? 0
+                    let count = replies.tokens[route]?[status] ?? 0
                     guard count > 0 || [.ok, .serviceUnavailable].contains(status) else { continue }
                     family.sample(["route": route.rawValue, "status": "\(status.rawValue)"], count)
                 }

@@ -26,13 +26,17 @@ package final class HttpServer: Sendable {
         var configuredLimit: Int
         var listeners: [any Channel] = []
         var sweep: RepeatedTask?
-        /// The replies to session checks, by status.
+    }
+
+    /// The numbers of replies, by status.
+    struct Replies {
         var checks: [HttpStatus: Int] = [:]
-        var apiReplies: [HttpStatus: Int] = [:]
-        var tokenReplies: [TokenRoute: [HttpStatus: Int]] = [:]
+        var api: [HttpStatus: Int] = [:]
+        var tokens: [TokenRoute: [HttpStatus: Int]] = [:]
     }
 
     let connections = HttpConnections()
+    let replies = NIOLockedValueBox(Replies())
     let wastedRequests = NIOLockedValueBox(WastedRequests())
     private let fitting: @Sendable (Int) -> Int
     private let logger: Logger
@@ -107,24 +111,6 @@ package final class HttpServer: Sendable {
         sweep?.cancel()
         for listener in listeners { listener.close(promise: nil) }
         for connection in connections.all { connection.finish() }
-    }
-
-    var checks: [HttpStatus: Int] { state.withLockedValue { $0.checks } }
-
-    func countCheck(_ status: HttpStatus) {
-        state.withLockedValue { $0.checks[status, default: 0] += 1 }
-    }
-
-    var apiReplies: [HttpStatus: Int] { state.withLockedValue { $0.apiReplies } }
-
-    func countApiReply(_ status: HttpStatus) {
-        state.withLockedValue { $0.apiReplies[status, default: 0] += 1 }
-    }
-
-    var tokenReplies: [TokenRoute: [HttpStatus: Int]] { state.withLockedValue { $0.tokenReplies } }
-
-    func countReply(_ status: HttpStatus, at route: TokenRoute) {
-        state.withLockedValue { $0.tokenReplies[route, default: [:]][status, default: 0] += 1 }
     }
 
     // MARK: Connections

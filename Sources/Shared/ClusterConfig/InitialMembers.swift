@@ -23,17 +23,12 @@ package struct InitialMembers: Hashable, Sendable {
     }
 }
 
-/// Why a configuration's nodes and zones cannot hold its replicas.
-package struct PlacementError: Error, CustomStringConvertible {
-    package let description: String
-}
-
 extension ClusterConfiguration {
     /// Returns the planner for these nodes; `nil` without `replicas`.
-    package func planner(for nodes: [NodeConfiguration]) throws(PlacementError) -> Planner? {
+    package func planner(for nodes: [NodeConfiguration]) throws(PlanError) -> Planner? {
         if replicas != nil, let (one, other) = nodes.zonesThatDifferInCase {
-            throw PlacementError(
-                description: "the zones '\(one)' and '\(other)' differ only in case: spell them "
+            throw PlanError(
+                "the zones '\(one)' and '\(other)' differ only in case: spell them "
                     + "alike if they are one zone, or else rename one"
             )
         }
@@ -41,19 +36,15 @@ extension ClusterConfiguration {
     }
 
     /// Accepts zones that differ only in case: a cluster that already runs with them must start.
-    func plannerWithZonesAsSpelled(for nodes: [NodeConfiguration]) throws(PlacementError)
+    func plannerWithZonesAsSpelled(for nodes: [NodeConfiguration]) throws(PlanError)
         -> Planner?
     {
         guard let replicas else { return nil }
         let zones = Dictionary(nodes.map { ($0.id, $0.zone) }) { first, _ in first }
-        do {
-            return try Planner(zones, replicas: replicas)
-        } catch {
-            throw PlacementError(description: error.description)
-        }
+        return try Planner(zones, replicas: replicas)
     }
 
-    package func initialMembers(on nodes: [NodeConfiguration]) throws(PlacementError)
+    package func initialMembers(on nodes: [NodeConfiguration]) throws(PlanError)
         -> InitialMembers
     {
         guard let planner = try planner(for: nodes) else {

@@ -59,14 +59,8 @@ extension GroupMembers {
     /// Parses all groups of a reply, in order; `nil` if the reply is malformed.
     package static func all(_ reply: RESPValue) -> [GroupMembers]? {
         guard case .array(let items) = reply else { return nil }
-        var groups: [GroupMembers] = []
-        for (number, item) in items.enumerated() {
-            guard let group = GroupMembers(ReplyFields(item)), group.group == number else {
-                return nil
-            }
-            groups.append(group)
-        }
-        return groups
+        let groups = items.compactMap { GroupMembers(ReplyFields($0)) }
+        return groups.map(\.group) == Array(items.indices) ? groups : nil
     }
 
     private init?(_ fields: ReplyFields) {
@@ -85,11 +79,8 @@ extension GroupMembers {
         placedLeader = fields.number("placed-leader").flatMap { $0 == 0 ? nil : NodeID($0) }
         isRepairing = fields.number("repairing") == 1
         bytes = Int(clamping: fields.number("bytes") ?? 0)
-        members = []
-        for item in items {
-            guard let member = ListedMember(ReplyFields(item)) else { return nil }
-            members.append(member)
-        }
+        members = items.compactMap { ListedMember(ReplyFields($0)) }
+        guard members.count == items.count else { return nil }
     }
 }
 

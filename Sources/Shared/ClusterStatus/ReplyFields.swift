@@ -18,12 +18,9 @@ package struct ReplyFields: Sendable {
     }
 
     package var names: [String] {
-        pairs.compactMap {
-            if case .bulk(let name) = $0.key {
-                String(validating: name, as: UTF8.self)
-            } else {
-                nil
-            }
+        pairs.compactMap { pair in
+            guard case .bulk(let name) = pair.key else { return nil }
+            return String(validating: name, as: UTF8.self)
         }
     }
 
@@ -32,13 +29,16 @@ package struct ReplyFields: Sendable {
     }
 
     /// Returns a number; `nil` if it is absent or negative, which means unknown.
-    package func number(_ name: String) -> UInt64? {
-        guard case .integer(let value) = self[name] else { return nil }
-        return UInt64(exactly: value)
-    }
+    package func number(_ name: String) -> UInt64? { self[name]?.unsigned }
 
     package func text(_ name: String) -> String? {
         guard case .bulk(let bytes) = self[name] else { return nil }
         return String(validating: bytes, as: UTF8.self)
+    }
+}
+
+extension RESPValue {
+    package var unsigned: UInt64? {
+        if case .integer(let value) = self { UInt64(exactly: value) } else { nil }
     }
 }

@@ -1,7 +1,7 @@
-// The master keys of a node: the active one, which seals (encrypts, see `Sealer`) new objects, and
-// any number of others: old keys that older objects still need, and new keys that are not used yet.
-// Operators copy a new key to all nodes before they activate it, because a node without the key
-// cannot read what it receives.
+// The master keys of a node: the active one, which seals (encrypts, see `SealingKeys`) new objects,
+// and any number of others: old keys that older objects still need, and new keys that are not used
+// yet. Operators copy a new key to all nodes before they activate it, because a node without the
+// key cannot read what it receives.
 //
 // In: commands of an operator, and a ring's text. Out: the changed ring, ids and times and, only
 // within this module, the keys. It must never reveal a key in a description or through reflection.
@@ -99,7 +99,6 @@ extension KeyRing {
         return KeyRing(unchecked: Array(entries), active: active)
     }
 
-    /// Returns a ring of the key `id` alone.
     package func only(_ id: KeyID) throws(KeyRingError) -> KeyRing {
         guard let entry = entries.first(where: { $0.id == id }) else { throw .unknownKey(id) }
         return KeyRing(entry)

@@ -1,4 +1,5 @@
-// The limits of key management (`KeyRing`) and encryption at rest (`Sealer`), each with its reason.
+// The limits of key management (`KeyRing`) and encryption at rest (`SealingKeys`), each with its
+// reason.
 
 /// Limits for rings, for commands that print them, and for sealed objects.
 enum Limits {

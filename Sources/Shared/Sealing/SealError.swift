@@ -1,5 +1,5 @@
-// Errors from opening (decrypting) a sealed object; see `Sealer`. Callers must distinguish the two
-// cases: a missing key is a problem that the operator can solve; data that is not authentic is
+// Errors from opening (decrypting) a sealed object; see `SealingKeys`. Callers must distinguish the
+// two cases: a missing key is a problem that the operator can solve; data that is not authentic is
 // damaged, and no key helps.
 
 /// Why a sealed object cannot be opened.

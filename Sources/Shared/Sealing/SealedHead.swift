@@ -1,4 +1,4 @@
-// The head: the unencrypted start of a sealed (encrypted, see `Sealer`) object.
+// The head: the unencrypted start of a sealed (encrypted, see `Sealer.swift`) object.
 //
 //     8 bytes    id of the master key, little-endian
 //     32 bytes   salt from which the object's own key is derived

@@ -24,30 +24,6 @@
 package import Bytes
 import Crypto
 import FoundationEssentials
-import Randomness
-
-/// Creates contexts for new objects, and restores those of existing objects.
-package enum Sealer {
-    /// Creates the context of a new object, with the active key, and the head to store before it.
-    package static func begin(
-        _ ring: KeyRing,
-        purpose: String
-    ) -> (head: SealedHead, context: SealingContext) {
-        let head = SealedHead(key: ring.active, salt: SystemRandom.bytes(SealedHead.saltByteCount))
-        let context = SealingContext(ring.activeSecret, salt: head.salt, purpose: purpose)
-        return (head, context)
-    }
-
-    /// Returns the context of an existing object with this head, to open its boxes.
-    package static func resume(
-        _ head: SealedHead,
-        _ ring: KeyRing,
-        purpose: String
-    ) throws(SealError) -> SealingContext {
-        guard let master = ring.secret(head.key) else { throw .missingKey(head.key) }
-        return SealingContext(master, salt: head.salt, purpose: purpose)
-    }
-}
 
 /// The key of one object. See the rules at the top of this file.
 package struct SealingContext: Sendable {

@@ -1,10 +1,11 @@
-// Holds the current keys of a node. All code that seals (encrypts, see `Sealer`) or opens
+// Holds the current keys of a node. All code that seals (encrypts, see `Sealer.swift`) or opens
 // (decrypts) data shares this holder, so a rotation, which replaces the ring, applies to the next
 // object in every thread.
 //
 // In: a ring, at startup and at each reload, and whether new objects are sealed. Out: the contexts
 // of objects. It must never return a key.
 
+import Randomness
 import Synchronization
 
 /// A replaceable key ring. Thread-safe.
@@ -32,11 +33,10 @@ package final class SealingKeys: Sendable {
 
     package var ring: KeyRing? { state.withLock { $0 } }
 
-    package func has(_ key: KeyID) -> Bool { ring(with: key) != nil }
+    package func has(_ key: KeyID) -> Bool { secret(key) != nil }
 
-    private func ring(with key: KeyID) -> KeyRing? {
-        if let ring, ring.contains(key) { return ring }
-        return oldRings.first { $0.contains(key) }
+    private func secret(_ key: KeyID) -> SecretKey? {
+        ring?.secret(key) ?? oldRings.first { $0.contains(key) }?.secret(key)
     }
 
     /// Uses this ring from now on.
@@ -48,7 +48,8 @@ package final class SealingKeys: Sendable {
     /// are stored unencrypted.
     package func begin(purpose: String) -> (head: SealedHead, context: SealingContext)? {
         guard seals, let ring else { return nil }
-        return Sealer.begin(ring, purpose: purpose)
+        let head = SealedHead(key: ring.active, salt: SystemRandom.bytes(SealedHead.saltByteCount))
+        return (head, SealingContext(ring.activeSecret, salt: head.salt, purpose: purpose))
     }
 
     /// Returns the context of an existing object with this head.
@@ -56,7 +57,7 @@ package final class SealingKeys: Sendable {
         _ head: SealedHead,
         purpose: String
     ) throws(SealError) -> SealingContext {
-        guard let ring = ring(with: head.key) else { throw .missingKey(head.key) }
-        return try Sealer.resume(head, ring, purpose: purpose)
+        guard let master = secret(head.key) else { throw .missingKey(head.key) }
+        return SealingContext(master, salt: head.salt, purpose: purpose)
     }
 }

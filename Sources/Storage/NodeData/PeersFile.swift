@@ -2,7 +2,6 @@
 // their data directories). A peer that returns with a different disk must still be recognized after
 // a restart.
 
-import Bytes
 package import LogStore
 package import NodeBasics
 package import PeerWire

@@ -252,7 +252,9 @@ struct ClientMemoryTests {
         var request = ByteBuffer(string: "SUBSCRIBE news\r\n")
         bench.connection.received(&request)
         reactor.core.serveConnections(until: .distantFuture)
-        let delivery = Delivery(Publication(channel: ArraySlice("other".utf8), message: []))
+        let delivery = Delivery(
+            publication: Publication(channel: ArraySlice("other".utf8), message: [])
+        )
         for _ in 0..<50_000 { reactor.queue(delivery) }
         reactor.turn()
         #expect(
@@ -280,7 +282,9 @@ struct ClientMemoryTests {
         }
         bench.reactor.core.serveConnections(until: .distantFuture)
         bench.reactor.queue(
-            Delivery(Publication(channel: ArraySlice("news".utf8), message: Self.value))
+            Delivery(
+                publication: Publication(channel: ArraySlice("news".utf8), message: Self.value)
+            )
         )
         var calls = 0
         while !bench.reactor.messages.isEmpty {

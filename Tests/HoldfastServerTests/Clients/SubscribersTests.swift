@@ -67,8 +67,8 @@ struct SubscribersTests {
     private func news(_ bytes: Int, in application: ApplicationID) -> Delivery {
         let message = ArraySlice<UInt8>(repeating: 1, count: bytes)
         return Delivery(
-            Publication(channel: ArraySlice("news".utf8), message: message),
-            in: application
+            publication: Publication(channel: ArraySlice("news".utf8), message: message),
+            application: application
         )
     }
 

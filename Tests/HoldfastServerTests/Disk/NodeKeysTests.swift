@@ -101,7 +101,7 @@ struct NodeKeysTests {
         let keys = try NodeKeys.read(AtRest(source: .file(path), seals: false))
         #expect(keys.keys.current == nil)
         #expect(keys.keys.begin(purpose: "a test") == nil)
-        let (head, _) = Sealer.begin(ring, purpose: "a test")
+        let head = SealingKeys(ring, seals: true).begin(purpose: "a test")!.head
         _ = try keys.keys.resume(head, purpose: "a test")
     }
 }

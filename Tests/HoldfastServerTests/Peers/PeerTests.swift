@@ -201,7 +201,7 @@ struct PeerTests {
         bench.reactor.membershipChanged(Membership(bootstrap: Array(all[0...1])), group)
         // Another group's change, which was not reported to the reactors yet.
         let later = bench.node.members.update(GroupID(1), Membership(bootstrap: all))
-        #expect(later == .changed)
+        #expect(later)
         second.run()
         #expect(bench.reactors[1].peers.members == bench.node.members.byID)
         #expect(bench.reactors[1].peers.members.count == 3)

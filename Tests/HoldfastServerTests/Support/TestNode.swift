@@ -56,15 +56,19 @@ final class TestNode {
         let recovered = try recovery.open(directory, logger)
         let all: [any EventLoop] = [firstLoop ?? channel.embeddedEventLoop] + loops
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
-        reactors = recovered.makeReactors(
-            on: all,
+        let context = NodeContext(
+            recovered,
             configuration,
             localNode,
+            reactorCount: all.count,
             encryption,
             space,
             logger
         )
-        node = reactors[0].node
+        reactors = all.enumerated().map {
+            Reactor(index: $0, loop: $1, node: context, replicas: recovered.replicas)
+        }
+        node = context
         for reactor in reactors {
             reactor.reactors = reactors
             reactor.view.isTogether = false

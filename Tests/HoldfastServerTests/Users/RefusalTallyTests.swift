@@ -29,7 +29,7 @@ struct RefusalTallyTests {
     func guesses() {
         let reports = EventReports()
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        let guesses = GuessWatch(.unknownIDs, reports: reports, logger: logger)
+        let guesses = GuessWatch(warning: "guessing", reports: reports, logger: logger)
         let now = MonotonicClock.now()
         for number in 0..<Limits.guessesToReport + 2 {
             guesses.record(Array("192.0.2.7".utf8)[...], at: now)

@@ -11,6 +11,7 @@ import Keyspace
 import RaftCore
 import RaftInvariants
 import Replica
+import StateInvariants
 import StateMachine
 import TestKit
 

@@ -3,6 +3,7 @@
 
 import RaftCore
 import Replica
+import StateInvariants
 import StateMachine
 import TestKit
 

@@ -1,6 +1,7 @@
 // Tests sessions with refresh tokens. Pair n has the id `digest(n)` and the token `token(n)`.
 
 import Bytes
+import StateInvariants
 import TestKit
 import Testing
 

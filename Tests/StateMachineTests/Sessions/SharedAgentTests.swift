@@ -1,6 +1,7 @@
 // Tests that equal user agents are stored once from level 4 on, and that no reply shows it.
 
 import Bytes
+import StateInvariants
 import TestKit
 import Testing
 

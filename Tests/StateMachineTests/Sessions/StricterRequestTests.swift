@@ -1,6 +1,7 @@
 // A request that asks for more than an earlier one is not answered as its repeat.
 
 import Bytes
+import StateInvariants
 import Testing
 
 @testable import Keyspace

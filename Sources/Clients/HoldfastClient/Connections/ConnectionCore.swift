@@ -13,7 +13,6 @@ final class ConnectionCore: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     private let loop: any EventLoop
-    private let bounds: ConnectionMachine<RequestCompletion>.Bounds
     private let onEvent: @Sendable (ConnectionEvent) -> Void
     private var machine: ConnectionMachine<RequestCompletion>
     private var parser = ReplyParser()
@@ -41,7 +40,6 @@ final class ConnectionCore: ChannelInboundHandler {
         onEvent: @escaping @Sendable (ConnectionEvent) -> Void
     ) {
         self.loop = loop
-        self.bounds = bounds
         self.onEvent = onEvent
         machine = ConnectionMachine(bounds: bounds, now: .now())
     }

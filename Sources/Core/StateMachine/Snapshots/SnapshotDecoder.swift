@@ -288,12 +288,6 @@ package struct SnapshotDecoder: Sendable {
 }
 
 extension StateMachine {
-    /// Creates a machine from a whole snapshot.
-    package init(snapshot bytes: [UInt8]) throws(DecodeError) {
-        var decoder = SnapshotDecoder()
-        try decoder.append(bytes[...])
-        self = try decoder.finish()
-    }
 
     /// Appends a record; `record` must be the next number. Returns the sequence number of a
     /// session, and `nil` for other records.

@@ -208,11 +208,4 @@ extension StateMachine {
         1 + records.payloadBytes + 11 * records.count + events.byteCount
     }
 
-    /// Returns the whole snapshot in one array, for tests and small groups.
-    package func encodedSnapshot() -> [UInt8] {
-        var encoder = SnapshotEncoder(self)
-        var bytes: [UInt8] = []
-        while let section = encoder.next() { bytes.append(contentsOf: section) }
-        return bytes
-    }
 }

@@ -212,7 +212,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
         case .blocked: return false
         case .advanced: break
         case .local(let command, let request):
-            if let reply = NodeCommands(self, request).start(command) {
+            if let reply = NodeCommands(connection: self, request: request).start(command) {
                 answer(request, with: reply)
             }
         }
@@ -252,7 +252,7 @@ final class ClientConnection: DispatchClient, TurnTaker, ReplySender {
     private func admit(_ frame: RequestFrame, readAt tick: Int, now: Instant) -> Bool {
         reactor.view.steps &+= Steps.request(arguments: frame.count, bytes: frame.byteCount)
         let admission = state.admit(frame, readAt: tick, now: now) {
-            NodeCommands(self, $1).start($0) ?? .null
+            NodeCommands(connection: self, request: $1).start($0) ?? .null
         }
         switch admission {
         case .run(let request):

@@ -59,28 +59,14 @@ struct GuessTally {
 
 /// A thread-safe `GuessTally` that logs a warning when an address reaches the limit.
 final class GuessWatch: Sendable {
-    /// The kind of attempts that are counted.
-    enum Kind: Sendable {
-        case unknownIDs
-        case denials
-
-        var warning: Logger.Message {
-            switch self {
-            case .unknownIDs:
-                "one address presented many unknown session ids: somebody may be guessing"
-            case .denials:
-                "one address sent many wrong passwords or commands without permission"
-            }
-        }
-    }
-
-    private let kind: Kind
+    private let warning: Logger.Message
     private let tally = NIOLockedValueBox(GuessTally())
     private let logger: Logger
-    private let reports: EventReports
+    /// Set for unknown session ids.
+    private let reports: EventReports?
 
-    init(_ kind: Kind, reports: EventReports, logger: Logger) {
-        self.kind = kind
+    init(warning: Logger.Message, reports: EventReports? = nil, logger: Logger) {
+        self.warning = warning
         self.reports = reports
         self.logger = logger
     }
@@ -92,7 +78,7 @@ final class GuessWatch: Sendable {
         let (shouldWarn, count) = tally.withLockedValue { tally in
             (tally.record(name, at: now), tally.count(of: name))
         }
-        if kind == .unknownIDs, count >= Limits.guessesToReport {
+        if let reports, count >= Limits.guessesToReport {
             // On reaching the threshold, also report the attempts that led up to it.
             let isFirst = count == Limits.guessesToReport
             reports.record(
@@ -103,7 +89,7 @@ final class GuessWatch: Sendable {
         }
         guard shouldWarn else { return }
         logger.warning(
-            kind.warning,
+            warning,
             metadata: [
                 "address": "\(name)",
                 "count": "\(Limits.guessesToWarn)",

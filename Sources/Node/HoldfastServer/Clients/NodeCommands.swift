@@ -24,11 +24,6 @@ struct NodeCommands {
     var target: ReplyTarget { connection.dispatcher.target(of: request) }
     private var port: ClientPort { client.principal.port }
 
-    init(_ connection: ClientConnection, _ request: ClientRequest) {
-        self.connection = connection
-        self.request = request
-    }
-
     /// Returns the reply; `nil` if the command is answered otherwise.
     func start(_ command: LocalCommand) -> RESPValue? {
         do { return try run(command) } catch { return RESPValue(error) }

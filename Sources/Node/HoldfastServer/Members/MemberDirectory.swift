@@ -45,24 +45,19 @@ final class MemberDirectory: Sendable {
         state = NIOLockedValueBox(State(memberships: none))
     }
 
-    /// The result of an update. After `changed`, the caller must notify all reactors.
-    enum Update: Hashable, Sendable {
-        /// The set of members across all groups, or a member's address, has changed.
-        case changed
-        case same
-    }
-
-    func update(_ group: GroupID, _ membership: Membership) -> Update {
+    /// This and the next two return whether the members or their addresses have changed. The
+    /// caller must then notify all reactors.
+    func update(_ group: GroupID, _ membership: Membership) -> Bool {
         update { $0.memberships[Int(group.rawValue)] = membership }
     }
 
     /// Notes that a link has reached the node at this address.
-    func reached(_ node: NodeConfiguration) -> Update {
+    func reached(_ node: NodeConfiguration) -> Bool {
         update { $0.reached[node.id] = node }
     }
 
-    func announced(_ ports: Notice.Ports?, by id: NodeID) -> Update {
-        guard state.withLockedValue({ $0.announced[id] != ports }) else { return .same }
+    func announced(_ ports: Notice.Ports?, by id: NodeID) -> Bool {
+        guard state.withLockedValue({ $0.announced[id] != ports }) else { return false }
         return update { $0.announced[id] = ports }
     }
 
@@ -79,7 +74,7 @@ final class MemberDirectory: Sendable {
     /// Notes the nodes that the configuration file has now.
     func recordEdit(_ nodes: [NodeConfiguration]) { state.withLockedValue { $0.edited = nodes } }
 
-    private func update(_ change: (inout State) -> Void) -> Update {
+    private func update(_ change: (inout State) -> Void) -> Bool {
         state.withLockedValue { state in
             change(&state)
             var members: [NodeID: NodeConfiguration] = [:]
@@ -95,9 +90,9 @@ final class MemberDirectory: Sendable {
                 members[member.id]?.clusterPort = Int(ports.cluster)
                 members[member.id]?.standalonePort = Int(ports.standalone)
             }
-            guard members != state.members else { return .same }
+            guard members != state.members else { return false }
             state.members = members
-            return .changed
+            return true
         }
     }
 

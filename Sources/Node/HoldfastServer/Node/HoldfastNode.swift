@@ -28,7 +28,6 @@ package import NodeBasics
 import NodeCore
 import NodeStorage
 import PeerWire
-import RaftCore
 import Replica
 import Requests
 import Sealing
@@ -77,24 +76,27 @@ package struct HoldfastNode: Service {
             fitting: { OpenFiles.process.httpConnectionsMax(besideClients: $0) },
             logger
         )
+        let reactorCount =
+            configuration.reactors ?? min(HostLimits().cores, Limits.defaultReactorsMax)
         // They end with the process, because HTTP requests may be running until then.
-        let loops = MultiThreadedEventLoopGroup(
-            numberOfThreads: configuration.reactors
-                ?? min(HostLimits().cores, Limits.defaultReactorsMax)
-        )
+        let loops = MultiThreadedEventLoopGroup(numberOfThreads: reactorCount)
         if localNode.httpPort != nil { try await http.listen(&ports, encryption, on: loops) }
         let space = DiskSpace(directory: directory, marks: configuration.space, logger: logger)
         await space.waitForSpace { manager.starting("waiting for free disk space") }
         do {
             let recovered = try recover(setup, configuration, space, manager, logger)
-            let reactors = recovered.makeReactors(
-                on: Array(loops.makeIterator()),
+            let node = NodeContext(
+                recovered,
                 configuration,
                 localNode,
+                reactorCount: reactorCount,
                 encryption,
                 space,
                 logger
             )
+            let reactors = loops.makeIterator().enumerated().map {
+                Reactor(index: $0, loop: $1, node: node, replicas: recovered.replicas)
+            }
             return try await startServing(reactors, setup, ports, loops, http, manager)
         } catch {
             http.close()
@@ -124,17 +126,13 @@ package struct HoldfastNode: Service {
         )
         recovery.starting = { manager.starting($0) }
         let limit = configuration.limits.inForce.memoryBytesMax
-        recovery.checkMemory = memoryCheck(limit: limit, logger)
+        let memory = NIOLockedValueBox(MemoryWatch())
+        recovery.checkMemory = { memory.withLockedValue { $0.check(limit: limit, logger) } }
         var recovered = try recovery.open(space.directory, logger)
         try defaults.recordStart()
         DeathReport(skips: recovery.skips(in: space.directory), logger: logger).run(on: &recovered)
         space.faults.set(.applyRecord, recovered.replicas[0].onApply == nil)
         return recovered
-    }
-
-    private static func memoryCheck(limit: Int, _ logger: Logger) -> @Sendable () -> Void {
-        let memory = NIOLockedValueBox(MemoryWatch())
-        return { memory.withLockedValue { $0.check(limit: limit, logger) } }
     }
 
     /// Runs step 5 of startup.
@@ -245,11 +243,14 @@ package struct HoldfastNode: Service {
         await reporter.value
         let events = EventReporter(context: context, reactors: reactors)
         await events.sendRemaining()
-        await transferLeaderships()
+        await waitForReactors(milliseconds: context.configuration.timing.handover) {
+            $0.core.drain() == 0 || $0.node.members.members.count <= 1
+        }
         // Close the port so that proxies fail over immediately. A 503 would reach their users.
         http.close()
         for listener in listeners { listener.close(promise: nil) }
-        await finishRequests()
+        // Answer the running requests, including forwarded ones, and close their connections.
+        await waitForReactors(milliseconds: 1_000) { $0.finishConnections() == 0 }
         // Clients may have been refused during the transfer.
         await events.sendRemaining()
         // Wait for the cancelled watchers: they must not use a stopped reactor.
@@ -281,36 +282,21 @@ package struct HoldfastNode: Service {
         watchdog.cancel()
     }
 
-    /// Transfers this node's leaderships, and waits until it leads no group, at most for
-    /// `timing.handover`.
-    private func transferLeaderships() async {
-        let timing = context.configuration.timing
-        for _ in 0..<max(1, timing.handover / timing.tick) {
-            var led = 0
+    /// Runs `step` on all reactors each tick, until it returns `true` on all, or time is up.
+    private func waitForReactors(milliseconds: Int, _ step: @escaping @Sendable (Reactor) -> Bool)
+        async
+    {
+        let tick = context.configuration.timing.tick
+        for _ in 0..<max(1, milliseconds / tick) {
+            var isDone = true
             for reactor in reactors {
-                // A loop that accepts no more tasks leads nothing.
-                led += (try? await reactor.loop.submit { reactor.core.drain() }.get()) ?? 0
+                // A loop that accepts no more tasks leads nothing, and runs no requests.
+                let result = try? await reactor.loop.submit { step(reactor) }.get()
+                if result == false { isDone = false }
             }
-            guard led > 0, context.members.members.count > 1 else { return }
-            // Poll until the other nodes have taken over.
-            try? await Task.sleep(for: .milliseconds(timing.tick))
-        }
-    }
-
-    /// Waits up to a second for running requests, including forwarded ones, to be answered and
-    /// their connections to close.
-    private func finishRequests() async {
-        let timing = context.configuration.timing
-        for _ in 0..<max(1, 1_000 / timing.tick) {
-            var openCount = 0
-            for reactor in reactors {
-                // A loop that accepts no more tasks runs no requests.
-                openCount +=
-                    (try? await reactor.loop.submit { reactor.finishConnections() }.get()) ?? 0
-            }
-            guard openCount > 0 else { return }
-            // Poll until the running requests are answered.
-            try? await Task.sleep(for: .milliseconds(timing.tick))
+            if isDone { return }
+            // Poll until the other nodes have taken over, or the requests are answered.
+            try? await Task.sleep(for: .milliseconds(tick))
         }
     }
 }

@@ -118,8 +118,15 @@ final class NodeContext: Sendable {
         self.encryption = encryption
         self.space = space
         self.logger = logger
-        guesses = GuessWatch(.unknownIDs, reports: reports, logger: logger)
-        denials = GuessWatch(.denials, reports: reports, logger: logger)
+        guesses = GuessWatch(
+            warning: "one address presented many unknown session ids: somebody may be guessing",
+            reports: reports,
+            logger: logger
+        )
+        denials = GuessWatch(
+            warning: "one address sent many wrong passwords or commands without permission",
+            logger: logger
+        )
         board = StatusBoard(
             GroupDirectory(
                 of: localNode.id,
@@ -129,6 +136,8 @@ final class NodeContext: Sendable {
         )
         users = UserDirectory(groupCount: configuration.groupCount)
         members = MemberDirectory(configuration: configuration)
+        let first = recovered.replicas[0]
+        users.start(with: first.loggedUsers(), at: first.raft.log.last.index)
     }
 
     var id: NodeID { localNode.id }

@@ -85,7 +85,7 @@ final class PeerTable {
 
     /// Notes that a link has connected to a node at this address.
     func reached(_ peer: NodeConfiguration) {
-        guard node.members.reached(peer) == .changed else { return }
+        guard node.members.reached(peer) else { return }
         reactor.reactors.execute { $0.peers.membersChanged() }
     }
 

@@ -38,9 +38,9 @@ extension Reactor {
         node.admissions.received(notice)
         node.copies.check.withLockedValue { $0.receive(notice, of: process, at: now) }
         checkFiles(against: notice)
-        let update = node.members.announced(notice.ports, by: notice.from)
+        let hasChanged = node.members.announced(notice.ports, by: notice.from)
         reactors.execute { other in
-            if update == .changed { other.peers.membersChanged() }
+            if hasChanged { other.peers.membersChanged() }
             other.core.peer(notice.from)?.isLowOnSpace = notice.isLowOnSpace
             other.core.peer(notice.from)?.isMemoryFull = notice.isMemoryFull
             other.core.record(applicationBytes: notice.applicationBytes, of: notice.from)
@@ -162,13 +162,13 @@ extension Reactor {
         } else if group.memberState == .member {
             group.memberState = .leaving
         }
-        let update = node.members.update(group.id, membership)
+        let hasChanged = node.members.update(group.id, membership)
         for reactor in reactors where group.id.rawValue == 0 {
             reactor.loop.execute {
                 for each in reactor.connections.values { Authentication(each).membersChanged() }
             }
         }
-        guard update == .changed else { return }
+        guard hasChanged else { return }
         if membership[node.id] != nil { node.admissions.setJoining(false) }
         reactors.execute { $0.peers.membersChanged() }
     }

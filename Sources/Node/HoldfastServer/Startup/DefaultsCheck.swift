@@ -11,7 +11,6 @@
 import Bytes
 import ClusterConfig
 import ClusterStatus
-import HoldfastWire
 import LogStore
 import NodeBasics
 import NodeData

@@ -11,21 +11,12 @@ import StateMachine
 /// A message on its way to the subscribers of one reactor.
 struct Delivery: Sendable {
     let publication: Publication
-    let application: ApplicationID
+    var application = ApplicationID.default
     /// The subscriptions that remain; `nil` until they are looked up.
     var audiences: [Audience]?
-    fileprivate var queuedAtTick = 0
+    var queuedAtTick = 0
     fileprivate var byteCount: Int { publication.channel.count + publication.message.count }
 
-    init(
-        _ publication: Publication,
-        in application: ApplicationID = .default,
-        to audiences: [Audience]? = nil
-    ) {
-        self.publication = publication
-        self.application = application
-        self.audiences = audiences
-    }
 }
 
 struct DeliveryQueue {

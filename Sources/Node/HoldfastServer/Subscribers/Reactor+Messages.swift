@@ -21,7 +21,7 @@ extension Reactor {
         if group.effects.hasSkippedEntries { closeSubscribers("a snapshot has replaced entries") }
         for publication in group.effects.publications {
             let owner = view.applications.owner(ofDatabase: publication.database)
-            queue(Delivery(publication, in: owner))
+            queue(Delivery(publication: publication, application: owner))
         }
     }
 
@@ -89,7 +89,7 @@ extension Reactor {
                 continue
             }
             messages.outgoing[other, default: []].append(
-                Delivery(publication, in: owner, to: audiences)
+                Delivery(publication: publication, application: owner, audiences: audiences)
             )
         }
         return audiences

@@ -150,7 +150,9 @@ struct TokenRoutes {
     }
 
     func answer(_ reply: HttpReply) {
-        exchange.server.countReply(reply.status, at: route)
+        exchange.server.replies.withLockedValue {
+            $0.tokens[route, default: [:]][reply.status, default: 0] += 1
+        }
         exchange.answer(reply)
     }
 }

@@ -2,7 +2,7 @@
 // An unfinished file is removed.
 
 package import Bytes
-package import RaftCore
+import RaftCore
 package import Sealing
 
 /// A snapshot that is being written. Used by one thread at a time.
@@ -27,8 +27,6 @@ package final class SnapshotWriter {
         totals = SnapshotFormat.Totals(chain: ChainHash.value(of: bytes))
         try file.append(bytes[...])
     }
-
-    package var mark: SnapshotMark { header.mark }
 
     /// Adds a section of at most `Limits.snapshotSectionBytesMax`. Readers get the same sections.
     /// Unless it `isHurried`, the writer pauses for commits.

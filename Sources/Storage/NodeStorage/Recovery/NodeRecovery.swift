@@ -32,7 +32,6 @@ import NodeData
 package import PeerWire
 package import RaftCore
 package import Replica
-import Routing
 import StateMachine
 import Synchronization
 

@@ -13,7 +13,6 @@
 package import Bytes
 package import LogStore
 import NIOConcurrencyHelpers
-import NIOCore
 import NodeBasics
 package import NodeData
 package import PeerWire

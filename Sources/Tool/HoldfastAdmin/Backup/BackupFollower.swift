@@ -186,10 +186,7 @@ package final class BackupFollower: Sendable {
     /// Appends a reply's entries. Returns their size; `nil` if the leader has more.
     private func store(_ reply: RESPValue, of group: Int, askedAt start: Int) throws -> Int? {
         guard case .array(let parts) = reply, parts.count == 6, case .bulk(let sealed) = parts[5],
-            case let words = parts.compactMap({
-                if case .integer(let word) = $0 { UInt64(exactly: word) } else { nil }
-            }),
-            words.count == 4
+            case let words = parts.compactMap(\.unsigned), words.count == 4
         else { throw ProbeError("it sent an unexpected reply") }
         let last = LogPosition(term: Term(words[1]), index: LogIndex(words[2]))
         return try state.withLock { state in

@@ -169,8 +169,7 @@ package struct BackupRun {
     {
         let reply = try await requestSnapshot(group, of: node)
         guard case .array(let parts) = reply, parts.count == 2,
-            case .integer(let term) = parts[0], let term = UInt64(exactly: term),
-            case .integer(let index) = parts[1], let index = UInt64(exactly: index)
+            let term = parts[0].unsigned, let index = parts[1].unsigned
         else { throw ProbeError("it sent an unexpected reply to the request for a snapshot") }
         return LogPosition(term: Term(term), index: LogIndex(index))
     }
@@ -214,8 +213,7 @@ package struct BackupRun {
         if let tag { arguments.append("\(tag)") }
         let reply = try await connection.send(arguments).unlessError()
         guard case .array(let parts) = reply, parts.count == 3,
-            case .integer(let total) = parts[0], let total = UInt64(exactly: total),
-            case .integer(let tag) = parts[1], let tag = UInt64(exactly: tag),
+            let total = parts[0].unsigned, let tag = parts[1].unsigned,
             case .bulk(let bytes) = parts[2]
         else { throw ProbeError("it sent an unexpected reply to the request for a snapshot") }
         return (total, tag, Array(bytes))

@@ -18,6 +18,7 @@ import NodeBasics
 import NodeData
 import PeerWire
 import RaftCore
+import Routing
 import Sealing
 import StateMachine
 
@@ -102,7 +103,7 @@ package struct Restore {
             guard try StagedDirectory.isVacant(directory) else { throw notEmpty }
             try checkEnd()
             return try createDirectory(from: Source(restore: self), keys)
-        } catch let error as PlacementError {
+        } catch let error as PlanError {
             throw FatalReason.configuration("the groups cannot be placed: \(error)")
         } catch {
             throw BackupInput.failure(error, in: file)

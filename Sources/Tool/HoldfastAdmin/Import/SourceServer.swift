@@ -85,12 +85,8 @@ struct SourceServer {
 
     /// Reads the reply to HELLO or to CLIENT ID.
     static func connectionID(in reply: RESPValue) -> UInt64? {
-        var value: RESPValue? = reply
-        if case .array(let items) = reply {
-            value = items.drop { $0.bulkText != "id" }.dropFirst().first
-        }
-        guard case .integer(let id)? = value else { return nil }
-        return UInt64(exactly: id)
+        guard case .array(let items) = reply else { return reply.unsigned }
+        return items.drop { $0.bulkText != "id" }.dropFirst().first?.unsigned
     }
 }
 

@@ -59,8 +59,7 @@ struct MembershipDriver {
     /// Returns the action that moves the group toward the goal.
     func next(_ group: GroupMembers, _ view: MembershipView) -> GroupAction {
         switch goal {
-        case .voter(let node): actionForVoter(node, group, view, replacing: nil)
-        case .learner(let node): actionForLearner(node, group, view)
+        case .voter(let node), .learner(let node): actionForAddition(node, group, view)
         case .absent(let id): actionForRemoval(id, group, view)
         case .replaced(let old, let node): actionForReplacement(old, node, group, view)
         }
@@ -87,47 +86,34 @@ struct MembershipDriver {
         }
     }
 
-    private func actionForVoter(
+    private func actionForAddition(
         _ node: NodeConfiguration,
         _ group: GroupMembers,
         _ view: MembershipView,
-        replacing old: NodeID?
+        replacing old: NodeID? = nil
     ) -> GroupAction {
+        let isLearner = goal == .learner(node)
         guard let member = group[node.id] else {
             if let refusal = reasonNotToAdd(node, group, view) { return .refused(refusal) }
             var arguments = ["ADD", "\(group.group)", "\(node.number)", node.contact]
+            if isLearner { arguments.append("LEARNER") }
             if let old { arguments += ["REPLACES", "\(old.rawValue)"] }
             return .command(arguments)
         }
         if let refusal = addressConflict(node, member) { return .refused(refusal) }
         switch member.role {
-        case .voter: return group.isJoint ? .waiting(nil) : .settled
+        case .outgoing:
+            return .refused("\(node.name) is being removed; it can return only with a new id")
         case .learner where member.isCaughtUp:
-            return .command(["PROMOTE", "\(group.group)", "\(node.number)"])
-        case .learner, .joining, .incoming: return .waiting(CatchingUp(member, in: group))
-        case .outgoing: return .refused(Self.beingRemovedMessage(node))
-        case .demoted: return .waiting(nil)
-        }
-    }
-
-    private func actionForLearner(
-        _ node: NodeConfiguration,
-        _ group: GroupMembers,
-        _ view: MembershipView
-    ) -> GroupAction {
-        guard let member = group[node.id] else {
-            if let refusal = reasonNotToAdd(node, group, view) { return .refused(refusal) }
-            return .command(["ADD", "\(group.group)", "\(node.number)", node.contact, "LEARNER"])
-        }
-        if let refusal = addressConflict(node, member) { return .refused(refusal) }
-        switch member.role {
-        case .learner: return member.isCaughtUp ? .settled : .waiting(CatchingUp(member, in: group))
+            return isLearner ? .settled : .command(["PROMOTE", "\(group.group)", "\(node.number)"])
+        case .learner: return .waiting(CatchingUp(member, in: group))
         // In a placed cluster the planner decides which members of group 0 vote.
-        case _ where group.placedLeader != nil && member.role != .outgoing: return .settled
-        case .joining, .incoming, .voter:
-            return .refused("\(node.name) is already a voter or about to become one")
-        case .outgoing: return .refused(Self.beingRemovedMessage(node))
+        case _ where isLearner && group.placedLeader != nil: return .settled
         case .demoted: return .waiting(nil)
+        case _ where isLearner:
+            return .refused("\(node.name) is already a voter or about to become one")
+        case .joining, .incoming: return .waiting(CatchingUp(member, in: group))
+        case .voter: return group.isJoint ? .waiting(nil) : .settled
         }
     }
 
@@ -164,7 +150,7 @@ struct MembershipDriver {
             )
         }
         let isOldNodeVoter = group[old]?.role == .voter
-        let action = actionForVoter(node, group, view, replacing: isOldNodeVoter ? old : nil)
+        let action = actionForAddition(node, group, view, replacing: isOldNodeVoter ? old : nil)
         guard case .settled = action else { return action }
         return actionForRemoval(old, group, view)
     }
@@ -212,10 +198,6 @@ struct MembershipDriver {
         else { return nil }
         return "it is a member already, as '\(known.contact)'; the configuration says "
             + "'\(node.contact)'"
-    }
-
-    private static func beingRemovedMessage(_ node: NodeConfiguration) -> String {
-        "\(node.name) is being removed; it can return only with a new id"
     }
 
     /// Returns why the group might become unavailable without the node; `nil` if a majority of the

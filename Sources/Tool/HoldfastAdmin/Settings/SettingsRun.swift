@@ -69,16 +69,16 @@ package struct SettingsRun {
     private func comparePasswords(with present: [UserSetting], _ report: (Event) -> Void)
         async throws(AdminFailure) -> [String: SettingsPlan.Password]
     {
-        let (users, names) = (Users(of: cluster), Set(present.map(\.name)))
+        let names = Set(present.map(\.name))
         let known = file.settings.users.filter { names.contains($0.name) }
         var found: [String: SettingsPlan.Password] = [:]
         for (index, user) in known.enumerated() {
             report(.comparing(user: index, of: known.count))
             guard let password = user.password,
-                try await users.verifier(of: user.name, for: password) == nil
+                try await cluster.verifier(of: user.name, for: password) == nil
             else { continue }
             found[user.name] =
-                try await users.hasReplaced(password, of: user.name) ? .replaced : .other
+                try await cluster.hasReplaced(password, of: user.name) ? .replaced : .other
         }
         return found
     }

@@ -50,7 +50,7 @@ extension StoredSettings {
     package init(of cluster: KnownCluster) async throws(AdminFailure) {
         self.init(usage: try await cluster.listing())
         settings.apps = usage.apps.map(AppSetting.init)
-        settings.users = try await Users(of: cluster).list()
+        settings.users = try await cluster.users()
         for fields in try await cluster.list("POLICY") {
             guard let listed = try? ListedPolicy(.map(fields.pairs)) else { throw .unexpectedReply }
             settings.policies.append(PolicySetting(listed))

@@ -150,7 +150,7 @@ private struct DevRun {
         _ = try await file?.apply(to: KnownCluster(directory.configuration)) {
             reportError($0.text)
         }
-        var addresses = DevAddresses(directory, pids: nodes.pids)
+        var addresses = DevAddresses(directory: directory, pids: nodes.pids)
         if let address = options.proxyAddress {
             addresses.proxy = try await startProxy(at: address).description
         }

@@ -6,15 +6,10 @@ import HoldfastAdmin
 import Sealing
 
 struct DevAddresses {
-    private let directory: DevDirectory
-    private let pids: [String: CInt]
+    let directory: DevDirectory
+    let pids: [String: CInt]
     /// The address of the proxy, if one runs.
     var proxy: String?
-
-    init(_ directory: DevDirectory, pids: [String: CInt]) {
-        self.directory = directory
-        self.pids = pids
-    }
 
     private var nodes: [NodeConfiguration] { directory.configuration.nodes }
     private var host: String { HostName.isWildcard(nodes[0].host) ? "127.0.0.1" : nodes[0].host }

@@ -223,13 +223,13 @@ struct InviteBackups: AsyncParsableCommand {
         } until: {
             $0.hasAllLeaders
         }
-        let (users, secret) = (Users(of: known), PasswordVerifier.generate())
-        let taken = try await users.list().map(\.name)
+        let secret = PasswordVerifier.generate()
+        let taken = try await known.users().map(\.name)
         var name = "backups"
         if taken.contains(where: { $0.hasPrefix(name) }) {
             name += "-\(Int.random(in: 100_000...999_999))"
         }
-        guard try await users.add(name, role: "backup", verifier: secret.verifier.text) else {
+        guard try await known.changeUser(["ADD", name, "backup", secret.verifier.text]) else {
             throw CommandFailure("nothing was done: the user '\(name)' exists. Run this again")
         }
         if taken.isEmpty {

@@ -70,12 +70,9 @@ extension Rebalance {
         nodes.count { $0.name == node.name } > 1 ? "\(node.name)(id:\(node.number))" : node.name
     }
 
-    private func labels(_ ids: [NodeID]) -> [String] {
-        ids.map { id in nodes.first { $0.id == id }.map(label) ?? "node \(id.rawValue)" }
-    }
-
-    private func names(_ ids: [NodeID]) -> [String] {
-        ids.map { id in nodes.first { $0.id == id }?.name ?? "node \(id.rawValue)" }
+    private func names(_ ids: [NodeID], by name: (NodeConfiguration) -> String = \.name) -> [String]
+    {
+        ids.map { id in nodes.first { $0.id == id }.map(name) ?? "node \(id.rawValue)" }
     }
 
     private var moved: [Int] {
@@ -96,7 +93,7 @@ extension Rebalance {
         var lines = columns([["node", "zone", "groups", "leads", "MiB"]] + rows)
         for group in moved {
             let (from, to) = (
-                labels(before[group].voters), labels(plans[group].voters)
+                names(before[group].voters, by: label), names(plans[group].voters, by: label)
             )
             lines.append(
                 "group \(group): \(from.joined(separator: " ")) -> \(to.joined(separator: " "))"
@@ -109,8 +106,8 @@ extension Rebalance {
         let groups: [JSON] = plans.enumerated().map { group, plan in
             [
                 "group": .number(group), "bytes": .number(bytes[group]),
-                "from": .list(names(before[group].voters).map { .text($0) }),
-                "to": .list(names(plan.voters).map { .text($0) }),
+                "from": .texts(names(before[group].voters)),
+                "to": .texts(names(plan.voters)),
                 "leader": .text(names([plan.leader].compactMap(\.self)).first),
             ]
         }

@@ -68,7 +68,7 @@ struct RedisOptions<Command: RedisSide>: ParsableArguments {
         // The cluster's keys replace the login of `$HOLDFAST_USER`, but not its application.
         if app == nil, login.user == nil, let name = login.name, known.encryption.login.hasKeys {
             do {
-                app = try await Users(of: known).list().first { $0.name == name }?.application
+                app = try await known.users().first { $0.name == name }?.application
             } catch {
                 throw ProbeError("cannot find the application of '\(name)': \(error)")
             }

@@ -42,12 +42,12 @@ struct UserOptions: ParsableArguments {
     /// `change` returns `false`, reports `problem` instead, or that the user is unknown.
     func change(
         orReport problem: String? = nil,
-        _ change: (Users) async throws -> Bool,
+        _ change: (KnownCluster) async throws -> Bool,
         show: () -> Void
     ) async throws {
         let known = await options.cluster.discover()
         let watch = UserChangeWatch(before: await known.requireAccess())
-        guard try await change(Users(of: known)) else {
+        guard try await change(known) else {
             throw CommandFailure(problem ?? "no user '\(name)'; see 'holdfast users list'")
         }
         // Before the wait: an interruption must not lose a new password.
@@ -58,7 +58,7 @@ struct UserOptions: ParsableArguments {
     /// Does the same for a subcommand of USERS, and prints the user's name with `result`.
     func send(_ verb: String, _ words: String..., saying result: String) async throws {
         try await change {
-            try await $0.change([verb, name] + words)
+            try await $0.changeUser([verb, name] + words)
         } show: {
             options.show(["name": .text(name)], or: ["\(name) \(result)"])
         }
@@ -143,7 +143,8 @@ struct UsersAdd: AsyncParsableCommand {
         let problem =
             "the user '\(name)' exists already; 'holdfast users password' sets a new password"
         try await user.change(orReport: problem) {
-            try await $0.add(name, role: role, verifier: secret.verifier(nil), to: application)
+            let app = application.map { ["APP", $0] } ?? []
+            return try await $0.changeUser(["ADD", name, role, secret.verifier(nil)] + app)
         } show: {
             password.show(secret.password, of: user)
         }
@@ -191,22 +192,23 @@ struct UsersPassword: AsyncParsableCommand {
         }
         let (name, secret) = (user.name, password.resolve())
         let isChosen = password.newPasswordFile != nil
-        try await user.change { users in
+        try await user.change { known in
             // A new verifier would close the connections, also for the same password.
             let stored =
                 isChosen && step == nil
-                ? try await users.verifier(of: name, for: secret.password) : nil
-            if isChosen, stored == nil, try await users.hasReplaced(secret.password, of: name) {
+                ? try await known.verifier(of: name, for: secret.password) : nil
+            if isChosen, stored == nil, try await known.hasReplaced(secret.password, of: name) {
                 reportWarnings([
                     "this brings back a password that was replaced, and may have leaked"
                 ])
             }
             guard step == nil else {
-                return try await users.addPassword(of: name, verifier: secret.verifier)
+                // The two passwords share a salt.
+                let verifier = try await secret.verifier(known.salt(of: name))
+                return try await known.changeUser(["PASSWORD", name, "ADD", verifier])
             }
-            return try await users.change([
-                "CHANGE", name, "VERIFIER", stored ?? secret.verifier(nil),
-            ])
+            let verifier = stored ?? secret.verifier(nil)
+            return try await known.changeUser(["CHANGE", name, "VERIFIER", verifier])
         } show: {
             password.show(secret.password, of: user, isSecond: step != nil)
         }
@@ -292,7 +294,7 @@ struct UsersList: AsyncParsableCommand {
     @OptionGroup var options: ClusterWideOptions
 
     func run() async throws {
-        let users = try await Users(of: options.cluster.connect()).list()
+        let users = try await options.cluster.connect().users()
         guard !options.json else {
             let items = users.map { user -> JSON in
                 let item: JSON = [

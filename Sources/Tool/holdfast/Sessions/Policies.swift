@@ -133,15 +133,15 @@ extension Policy {
     fileprivate var report: Report { Report(rows) }
 
     fileprivate var rows: [(name: String, value: Report.Value)] {
-        func seconds(_ duration: Duration?, or absent: Report.Value = .off) -> Report.Value {
-            duration.map { .seconds($0) } ?? absent
+        func seconds(_ duration: Duration?, or word: String = "off") -> Report.Value {
+            duration.map { .seconds($0) } ?? .absent(word)
         }
         var rows: [(name: String, value: Report.Value)] = [
-            ("name", .text(name)), ("idle", seconds(idle, or: .unset)),
-            ("ttl", seconds(lifetime, or: .unset)),
-            ("max", cap.map { .text($0.text) } ?? .off), ("rotate", seconds(rotateAfter)),
-            ("grace", seconds(grace, or: .unset)), ("reuse", .text(reuse.rawValue)),
-            ("remember", seconds(remember, or: .unset)), ("ip", .text(address.rawValue)),
+            ("name", .text(name)), ("idle", seconds(idle, or: "default")),
+            ("ttl", seconds(lifetime, or: "default")),
+            ("max", cap.map { .text($0.text) } ?? .absent("off")), ("rotate", seconds(rotateAfter)),
+            ("grace", seconds(grace, or: "default")), ("reuse", .text(reuse.rawValue)),
+            ("remember", seconds(remember, or: "default")), ("ip", .text(address.rawValue)),
             ("agent", .text(agent.rawValue)), ("proof", seconds(proofEvery)),
             ("mismatch", .text(mismatch.rawValue)), ("refresh", seconds(tokenLifetime)),
         ]

@@ -13,14 +13,10 @@ struct Report: ExpressibleByDictionaryLiteral {
         case number(Int64)
         /// A time, printed relative to now, and in JSON as milliseconds since 1970.
         case time(Timestamp)
-        /// No value: "never" in text, `null` in JSON.
-        case none
-        /// No limit: "off" in text, `null` in JSON.
-        case off
+        /// No value: this word in text, `null` in JSON.
+        case absent(String)
         /// A duration; in JSON, its seconds.
         case seconds(Duration)
-        /// No value, so that another applies: "default" in text, `null` in JSON.
-        case unset
         case fields(SessionFields)
         case bytes([UInt8])
     }
@@ -71,7 +67,7 @@ struct Report: ExpressibleByDictionaryLiteral {
             ("created-at", .time(session.createdAt)), ("issued-at", .time(session.issuedAt)),
             ("logged-in-at", .time(session.loggedInAt)),
             ("last-used-at", .time(session.lastUsedAt)),
-            ("idle-expires-at", session.idleExpiresAt.map { .time($0) } ?? .none),
+            ("idle-expires-at", session.idleExpiresAt.map { .time($0) } ?? .absent("never")),
             ("expires-at", .time(session.expiresAt)), ("ip", .text(session.ip)),
             ("agent", .text(session.agent)), ("device", .text(session.device)),
             ("aal", .number(Int64(session.assurance))),
@@ -98,7 +94,7 @@ struct Report: ExpressibleByDictionaryLiteral {
         [
             ("handle", .text(state.handle.rawValue)), ("subject", .text(state.subject)),
             ("version", .number(state.version)), ("created-at", .time(state.createdAt)),
-            ("idle-expires-at", state.idleExpiresAt.map { .time($0) } ?? .none),
+            ("idle-expires-at", state.idleExpiresAt.map { .time($0) } ?? .absent("never")),
             ("expires-at", .time(state.expiresAt)),
         ]
     }
@@ -111,9 +107,7 @@ struct Report: ExpressibleByDictionaryLiteral {
             case .bytes(let bytes): return [name + TerminalText.line(bytes)]
             case .number(let number): return [name + "\(number)"]
             case .time(let time): return [name + Self.relativeText(time)]
-            case .none: return [name + "never"]
-            case .unset: return [name + "default"]
-            case .off: return [name + "off"]
+            case .absent(let word): return [name + word]
             case .seconds(let duration):
                 let words = duration < .seconds(60) ? "" : " (\(duration.words))"
                 return [name + "\(duration.components.seconds) s" + words]
@@ -132,7 +126,7 @@ struct Report: ExpressibleByDictionaryLiteral {
                 case .number(let number): (name, .integer(number))
                 case .time(let time): (name, .number(time.millisecondsSince1970))
                 case .seconds(let duration): (name, .integer(duration.components.seconds))
-                case .none, .unset, .off: (name, .null)
+                case .absent: (name, .null)
                 case .fields(let fields): (name, Report(fields: fields).json)
                 }
             }

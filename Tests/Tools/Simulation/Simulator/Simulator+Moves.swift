@@ -6,6 +6,7 @@ import NodeCore
 import RaftCore
 import Replica
 import Routing
+import StateInvariants
 import StateMachine
 
 extension Simulator {

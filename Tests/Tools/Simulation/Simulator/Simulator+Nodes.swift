@@ -5,6 +5,7 @@ import PeerWire
 import RaftCore
 import RaftInvariants
 import Replica
+import StateInvariants
 import StateMachine
 
 extension Simulator {

@@ -4,6 +4,7 @@
 import Bytes
 import RaftCore
 import Replica
+import StateInvariants
 import StateMachine
 
 extension Simulator {
