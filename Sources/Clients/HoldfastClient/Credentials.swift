@@ -48,7 +48,6 @@ extension HoldfastClient {
             String(text.unicodeScalars.trimmingPrefix(["\u{feff}"])).trimmedLines[0]
         }
 
-        /// Returns the HELLO command that opens a connection.
         func helloCommand(on loop: any EventLoop) -> EventLoopFuture<[String]> {
             let user = user
             switch source {

@@ -195,7 +195,6 @@ public final class HoldfastClient: Service, Sendable {
         }
     }
 
-    /// Ends a call that `beginCall` registered.
     func endCall() {
         let drained: EventLoopPromise<Void>? = lifecycle.withLockedValue { lifecycle in
             lifecycle.calls -= 1

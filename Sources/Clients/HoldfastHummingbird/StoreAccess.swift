@@ -20,7 +20,6 @@ struct CallTimeout {
 
     init(_ configured: Duration) { self.configured = configured }
 
-    /// Returns the timeout for a call that starts at `now`.
     func next(at now: ContinuousClock.Instant) -> Duration {
         guard let timedOutAt, timedOutAt.duration(to: now) < Self.outageWindow else {
             return configured

@@ -82,7 +82,6 @@ package final class RequestReader: Sendable {
         return spec
     }
 
-    /// Parses a request for this command.
     package func read(
         _ frame: RequestFrame,
         of command: CommandSpec,

@@ -45,7 +45,6 @@ package struct FrameEncoder: Sendable {
         finish(into: &buffer)
     }
 
-    /// Returns the reply of the node whose own hello is `own`.
     package static func reply(of own: Hello) -> ByteBuffer {
         var (encoder, buffer) = (FrameEncoder(cluster: own.cluster, version: .v7), ByteBuffer())
         encoder.begin(.reply)

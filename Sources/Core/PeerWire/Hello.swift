@@ -16,7 +16,6 @@ package struct Incarnation: RawRepresentable, Hashable, Sendable {
     }
 }
 
-/// The handshake with which a node identifies itself to a peer.
 package struct Hello: Hashable, Sendable {
     package var cluster: ClusterID
     package var node: NodeID

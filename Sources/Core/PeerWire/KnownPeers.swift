@@ -26,7 +26,6 @@
 package import Bytes
 package import RaftCore
 
-/// The result of `KnownPeers.admit`.
 package enum Admission: Hashable, Sendable {
     /// The peer is allowed: its incarnation matches the record. The records are unchanged, but a
     /// joining node may have adopted an `origin` that it must store.
@@ -39,11 +38,9 @@ package enum Admission: Hashable, Sendable {
     package enum Refusal: Hashable, Sendable {
         case otherCluster
         case otherGroupCount(peer: UInt16, own: UInt16)
-        /// The peer uses this node's id.
         case ownID(NodeID)
         /// The peer reconnected with a different data directory.
         case otherIncarnation(NodeID, was: Incarnation, now: Incarnation)
-        /// The peer's data origin differs from this node's.
         case otherOrigin(NodeID, peer: DataOrigin, own: DataOrigin)
         /// The peer could serve a group below the floor: its release is older than the previous
         /// one, or this node's data shows that the upgrade to that one was not finished.

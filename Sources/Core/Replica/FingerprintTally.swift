@@ -10,7 +10,6 @@ import Keyspace
 import RaftCore
 import StateMachine
 
-/// The digests that the replicas of a group have reported to their leader.
 struct FingerprintTally: Sendable {
     /// A checkpoint that is not attested yet, and the digests reported for it.
     private struct Checkpoint: Sendable {

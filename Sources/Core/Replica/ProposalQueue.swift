@@ -83,7 +83,6 @@ struct ProposalQueue: Sendable {
     private var pending: [Pending] = []
     /// The batch that `nextProposal` returned last, until the Raft core accepts or refuses it.
     private var proposing: Pending?
-    /// The number of unanswered client writes in `pending`.
     private var pendingWrites = 0
     private var lastToken: UInt64 = 0
 

@@ -59,7 +59,6 @@ package struct SnapshotCapture: Sendable {
 
 /// The effects of one turn of one replica. The driver reuses one value.
 package struct ReplicaEffects: Sendable {
-    /// Raft messages to send to peers.
     package var send: [Message] = []
     /// The batch to write to disk. Call `persisted` when it is durable.
     package var persist: PersistBatch?

@@ -14,7 +14,6 @@
 
 import RaftCore
 
-/// Decides when a replica creates its next snapshot.
 struct SnapshotPolicy: Sendable {
     /// The log growth, in entries, that triggers a snapshot.
     private let entriesThreshold: Int
@@ -142,7 +141,6 @@ struct SnapshotPolicy: Sendable {
 
     // MARK: Events
 
-    /// Counts the payload of an applied entry.
     mutating func recordApplied(bytes count: Int, commands: Int = 1) {
         appliedBytes += count
         replayBytes += min(count, max(1, commands) * Limits.replayedCommandBytes)

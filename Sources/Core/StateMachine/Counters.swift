@@ -1,7 +1,6 @@
 // Event counts of a group since it was created. They are replicated, so every replica reports the
 // same numbers, and a restored replica continues counting.
 
-/// Event counts since the group was created.
 package struct Counters: Equatable, Sendable {
     package internal(set) var commands: UInt64 = 0
     package internal(set) var created: UInt64 = 0

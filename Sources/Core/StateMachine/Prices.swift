@@ -25,7 +25,6 @@ extension StateMachine {
         return price(of: command, in: nil)
     }
 
-    /// Returns the price of a command in this state.
     package func price(of command: Command) -> Price { Self.price(of: command, in: self) }
 
     /// Returns the least steps to charge a turn for a command: `steps` counts the changed records,

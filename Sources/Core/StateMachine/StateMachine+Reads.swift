@@ -73,6 +73,5 @@ extension StateMachine {
         }
     }
 
-    /// The id of the most recent event.
     package var lastEvent: EventID { events.lastID }
 }

@@ -44,7 +44,6 @@ package struct HttpLogin: Sendable {
         (self.node, self.servesSupport) = (node, servesSupport)
     }
 
-    /// Decides whether the sender of `request` has `access`.
     func check(_ request: HttpRequest, _ access: Access) async -> Decision {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         return await withCheckedContinuation { result in

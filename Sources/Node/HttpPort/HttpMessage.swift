@@ -142,7 +142,6 @@ struct HttpReply: Sendable {
 
     init(bytes: [UInt8], type: String) { self.init(type: type, body: ByteBuffer(bytes: bytes)) }
 
-    /// Creates a reply with one line of text.
     init(_ status: HttpStatus, _ line: String, headers: [(String, String)] = []) {
         self.init(line + "\n")
         (self.status, self.headers) = (status, headers)

@@ -59,7 +59,6 @@ package struct ClusterConfiguration: Hashable, Sendable {
 package struct NodeConfiguration: Hashable, Sendable {
     package var name: String
     package var id: NodeID
-    /// The id as a number, as in the file.
     package var number: UInt64 { id.rawValue }
     /// The host name or address that clients and peers connect to.
     package var host: String
@@ -75,7 +74,6 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var httpPort: Int?
     /// The port that answers as a Redis Sentinel; `nil` for none.
     package var sentinelPort: Int?
-    /// The data directory, if the file names one.
     package var dataDirectory: String?
     /// Names the nodes that may fail together. A group has at most one replica among them.
     package var zone: String?

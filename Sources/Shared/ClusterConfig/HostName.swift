@@ -53,7 +53,6 @@ package enum HostName {
         return name
     }
 
-    /// Returns whether the host is an address and not a name.
     package static func isAddress(_ host: String) -> Bool { bytes(of: host) != nil }
 
     /// Returns whether the host means all addresses of a machine, so that no client can connect to

@@ -3,7 +3,6 @@
 package import RaftCore
 package import Routing
 
-/// The first members of each group.
 package struct InitialMembers: Hashable, Sendable {
     /// By group; or a single one, which holds for all groups.
     package let memberships: [Membership]

@@ -57,7 +57,6 @@ package struct YAMLMapping {
 
     // MARK: Values
 
-    /// Returns whether the key is there, with null as its value.
     package func isNull(_ key: String) -> Bool {
         values[key] == nil && keys.contains { $0.name == key }
     }

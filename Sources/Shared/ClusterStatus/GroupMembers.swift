@@ -4,7 +4,6 @@ package import ClusterConfig
 package import HoldfastWire
 package import RaftCore
 
-/// One node's view of a group's members.
 package struct GroupMembers: Hashable, Sendable {
     package var group: Int
     /// The reporting node's Raft role: `follower`, `preCandidate`, `candidate`, `leader` or

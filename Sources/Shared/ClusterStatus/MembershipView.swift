@@ -8,7 +8,6 @@ package import RaftCore
 import Transport
 
 package struct MembershipView: Sendable {
-    /// The report of each node that answered.
     package var reports: [NodeID: [GroupMembers]] = [:]
     /// All known nodes, sorted by id.
     package var nodes: [NodeConfiguration] = []
@@ -83,7 +82,6 @@ package struct MembershipView: Sendable {
         }
     }
 
-    /// Asks one node for its view of the groups.
     static func list(
         of node: NodeConfiguration,
         using encryption: Encryption

@@ -10,7 +10,6 @@
 
 import Glibc
 
-/// Runs a command that prints a key ring.
 package enum KeyCommand {
     /// The time limit: enough for a remote vault and one retry.
     package static let limit = Duration.seconds(30)
@@ -123,7 +122,6 @@ private struct Child {
         return count > 0
     }
 
-    /// Checks whether the child has ended, and reaps it.
     private mutating func reap() {
         if exitStatus == nil { exitStatus = CommandExitStatus(reaping: pid) }
     }

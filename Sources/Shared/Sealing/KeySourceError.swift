@@ -62,7 +62,6 @@ package enum KeySourceError: Error, Hashable, Sendable {
     /// The command printed too much and was killed.
     case tooMuchOutput(command: String, errorOutput: String)
 
-    /// Creates an error from `errno` for a failed system call.
     static func systemError(_ call: String, _ path: String) -> KeySourceError {
         .io(call: call, path: path, reason: String(cString: strerror(errno)))
     }

@@ -39,7 +39,6 @@ package final class SealingKeys: Sendable {
         ring?.secret(key) ?? oldRings.first { $0.contains(key) }?.secret(key)
     }
 
-    /// Uses this ring from now on.
     package func replace(with ring: KeyRing) {
         state.withLock { $0 = ring }
     }

@@ -14,7 +14,6 @@ import Randomness
 
 /// A password hash with its scheme and, for scrypt, its salt.
 package struct PasswordVerifier: Hashable, Sendable {
-    /// The stored text.
     package let text: String
 
     /// Reads a stored verifier.

@@ -3,7 +3,6 @@
 // entries, rows, memberships and snapshot sections are also checked when data is read, so lowering
 // one can make existing data unreadable.
 
-/// The limits of rows, steps and files.
 enum Limits {
     /// Maximum shard groups per node. 16,384 hash slots are distributed over them, so there cannot
     /// be more.

@@ -251,7 +251,6 @@ extension LogStore {
         }
     }
 
-    /// Returns the decrypted row and the id of its key.
     func decryptedRow(
         _ sequence: UInt64
     ) throws(LogStoreError) -> (row: [UInt8], key: RowSeal.Key) {

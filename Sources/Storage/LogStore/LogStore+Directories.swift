@@ -3,7 +3,6 @@
 import FoundationEssentials
 
 extension LogStore {
-    /// Whether a file system is mounted at `path`.
     static func isMountPoint(directory path: String) -> Bool {
         guard let own = FileStatus(path), let parent = FileStatus(path + "/..") else {
             return false

@@ -370,7 +370,6 @@ package final class LogStore {
 
     // MARK: Failure
 
-    /// Throws if the store has failed or is closed.
     func checkUsable() throws(LogStoreError) {
         if let failure { throw failure }
     }

@@ -15,7 +15,6 @@ import LogStore
 package import NodeBasics
 package import RaftCore
 
-/// The file `founders`.
 package struct InitialMembersFile {
     private let path: String
 

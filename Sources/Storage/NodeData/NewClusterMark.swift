@@ -7,7 +7,6 @@
 import Bytes
 package import LogStore
 
-/// The file `new-cluster`.
 package struct NewClusterMark: Sendable {
     private let path: String
 

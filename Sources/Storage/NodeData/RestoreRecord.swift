@@ -28,7 +28,6 @@ package struct RestoreRecord: Hashable, Sendable {
     package struct Backup: Hashable, Sendable {
         /// 32 hexadecimal digits.
         package let cluster: String
-        /// When the backup was taken.
         let taken: CreationTime
         let sessions: Int
         let ended: Int

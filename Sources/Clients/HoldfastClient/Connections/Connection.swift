@@ -169,7 +169,6 @@ final class Connection: Sendable {
     /// Closes the connection once no request is pending.
     func retire() { loop.execute { [core] in core.value.retire() } }
 
-    /// Closes the connection, and returns when its sockets are closed.
     func closeAndWait(_ reason: String) async {
         let closed = loop.flatSubmit { [core] in core.value.closeAndWait(reason) }
         // This fails only if the loop has shut down, which closes its sockets.

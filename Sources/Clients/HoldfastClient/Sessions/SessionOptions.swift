@@ -123,7 +123,6 @@ struct Arguments {
         add(value)
     }
 
-    /// Adds the known parts of an origin.
     mutating func addOrigin(_ origin: Origin) {
         addOption("IP", origin.ip)
         addOption("AGENT", origin.agent)

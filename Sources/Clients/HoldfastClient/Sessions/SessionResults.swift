@@ -103,7 +103,6 @@ extension ValidSession {
         set { exactFields = SessionFields(newValue) }
     }
 
-    /// Creates the valid session that corresponds to a new session.
     package init(_ session: Session, with options: SessionOptions) {
         self.init(
             state: session.state,

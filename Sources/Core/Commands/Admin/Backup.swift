@@ -13,7 +13,6 @@ package enum BackupCommand: Hashable, Sendable {
     case atLeader(group: UInt16, BackupStep)
     /// READ: reads part of a snapshot file.
     case read(group: UInt16, term: UInt64, index: UInt64, offset: UInt64, tag: UInt64?)
-    /// DONE: records that a backup is complete.
     case done
     /// CURRENT: tells one node that the followed backup is current.
     case current

@@ -24,7 +24,6 @@ package enum EventPosition: Equatable, Sendable {
     case start
     /// After the newest event: only later events are returned.
     case end
-    /// After this event.
     case after(EventID)
 
     package init?(_ text: String) {

@@ -229,7 +229,6 @@ extension RequestReader {
         return policy
     }
 
-    /// Reads an option whose value is a keyword.
     private func read(_ option: inout OptionCursor, into policy: inout SessionPolicy)
         throws(ErrorReply)
     {

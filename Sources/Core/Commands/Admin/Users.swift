@@ -8,7 +8,6 @@ import Bytes
 import HoldfastWire
 package import StateMachine
 
-/// A `HOLDFAST USERS` subcommand.
 package enum UsersRequest: Sendable {
     case list
     case command(UserCommand)

@@ -33,7 +33,6 @@ package enum LocalCommand: Sendable {
     /// `HOLDFAST FROM`, with the id of a node.
     case forwardingNode(UInt64)
     case users(UsersQuery)
-    /// The salt of a user's password.
     case salt(user: [UInt8])
     case slowLog(SlowLogCommand)
     case report

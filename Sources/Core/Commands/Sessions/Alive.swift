@@ -37,7 +37,6 @@ extension CommandTable {
     ]
 }
 
-/// A parsed SESSION ALIVE.
 package struct AliveRequest: Sendable {
     /// Maximum handles of a request. They are parsed in one turn of the event loop.
     package static let handlesMax = 4_096

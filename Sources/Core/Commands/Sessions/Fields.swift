@@ -148,7 +148,6 @@ extension RequestReader {
         return fields
     }
 
-    /// Reads field names, from `start` to the end of the request.
     func fieldNames(
         _ frame: RequestFrame,
         from start: Int

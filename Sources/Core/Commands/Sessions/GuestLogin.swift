@@ -34,7 +34,6 @@ extension CommandTable {
     ]
 }
 
-/// The steps of a login with `FROM`.
 package struct GuestLogin: Sendable {
     let first: KeyedOperation
     /// The guest's id; `nil` if the presented text is none.

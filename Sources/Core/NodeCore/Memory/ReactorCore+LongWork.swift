@@ -15,7 +15,6 @@ import Replica
 package import Requests
 import StateMachine
 
-/// The long reads that wait for their turn.
 struct LongReads {
     /// The most memory that a read copies.
     fileprivate enum Size {

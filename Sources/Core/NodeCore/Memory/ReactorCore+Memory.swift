@@ -6,7 +6,6 @@ import RaftCore
 import Replica
 import Requests
 
-/// A reactor's part of the node's memory.
 package struct ReactorMemory {
     /// This reactor's copy of `MemoryGovernor.limit`.
     var limit = 0

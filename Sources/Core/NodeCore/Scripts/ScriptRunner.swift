@@ -18,7 +18,6 @@ import Requests
 import Routing
 import StateMachine
 
-/// The scripts of one group.
 final class ScriptRunner {
     /// A script at its leader, through all its runs.
     private final class Run: QueuedScript {
@@ -100,7 +99,6 @@ final class ScriptRunner {
         core.scheduleTurn()
     }
 
-    /// Runs one script, if any may run.
     func runNext() {
         isScheduled = false
         defer { schedule() }

@@ -61,7 +61,6 @@ struct WaitingWrites: Sendable {
         head = 0
     }
 
-    /// Removes and returns the writes that match, in order.
     mutating func take(where matches: (WaitingWrite) -> Bool) -> [WaitingWrite] {
         guard ahead.contains(where: matches) || writes[head...].contains(where: matches) else {
             return []

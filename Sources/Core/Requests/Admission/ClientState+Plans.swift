@@ -231,7 +231,6 @@ extension ClientState {
         principal.hasKeys ? Array(NodeNames.user.utf8) : Array(user?.name ?? [])
     }
 
-    /// Describes the client, with the arguments of its command.
     package func requester(arguments: [String] = []) -> Requester {
         Requester(
             user: userName,

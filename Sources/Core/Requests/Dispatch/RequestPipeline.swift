@@ -25,7 +25,6 @@ package final class RequestPipeline {
         var isWrite: Bool
         /// Waits until everything before it is answered.
         var isExclusive: Bool
-        /// The slot, if the request is for one.
         var slot: UInt16?
         /// Whether this write is a PUBLISH.
         var isMessage = false
@@ -186,7 +185,6 @@ package final class RequestPipeline {
         }
     }
 
-    /// Drops the requests that have not started.
     package func dropWaiting() {
         while end > next {
             end -= 1

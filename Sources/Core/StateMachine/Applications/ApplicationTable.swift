@@ -195,7 +195,6 @@ extension ApplicationTable {
         else { throw .invalid("malformed applications") }
     }
 
-    /// The table's contribution to the state digest.
     var digest: UInt64 {
         var writer = ByteWriter(capacity: 64 * all.count)
         encode(into: &writer)

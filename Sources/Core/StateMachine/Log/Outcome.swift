@@ -53,7 +53,6 @@ package enum Outcome: Equatable, Sendable {
 
     /// The handle belongs to another session: secret or subject differ.
     case handleTaken
-    /// The subject has reached its session limit.
     case limitReached
     /// The session has ended, permanently.
     case ended(SessionEnd)

@@ -181,7 +181,6 @@ extension PolicyTable {
         }
     }
 
-    /// The contribution of the policies to the state digest.
     var digest: UInt64 {
         guard !all.isEmpty else { return 0 }
         var writer = ByteWriter(capacity: 128 * all.count)

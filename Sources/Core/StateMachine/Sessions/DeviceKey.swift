@@ -183,7 +183,6 @@ private enum ProofTag: UInt8 {
 }
 
 extension SessionLayout {
-    /// Encodes `session` with its binding record replaced.
     static func payload(of session: SessionView, with binding: BindingRecord) -> [UInt8] {
         let bytes = session.payload
         var writer = ByteWriter(capacity: bytes.count + 80)

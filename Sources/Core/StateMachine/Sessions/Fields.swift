@@ -191,7 +191,6 @@ extension [SessionField] {
         return fields
     }
 
-    /// Returns the fields that have none of these names.
     fileprivate func removing(_ names: [ArraySlice<UInt8>]) -> [SessionField] {
         guard names.count * count > Self.comparisonsMax else {
             return filter { !names.contains($0.name) }

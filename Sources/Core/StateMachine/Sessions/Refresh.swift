@@ -27,7 +27,6 @@
 package import Bytes
 package import Keyspace
 
-/// Exchanges a refresh token for a new pair.
 package struct RefreshSession: Equatable, Sendable {
     package var handle: SessionHandle
     /// The two parts of the presented token.

@@ -14,7 +14,6 @@ package struct RevocationNote: Equatable, Sendable {
     }
 }
 
-/// A logout.
 package struct RevokeSession: Equatable, Sendable {
     package var handle: SessionHandle
     /// Digest of the presented secret; a wrong digest ends no session. `nil` if a trusted caller

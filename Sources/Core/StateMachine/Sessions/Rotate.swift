@@ -27,7 +27,6 @@
 package import Bytes
 package import Keyspace
 
-/// Replaces the id of a session.
 package struct RotateSession: Equatable, Sendable {
     package var handle: SessionHandle
     package var digest: SecretDigest
@@ -110,7 +109,6 @@ package struct RotateSession: Equatable, Sendable {
     }
 }
 
-/// The result of a rotation.
 package struct Rotated: Equatable, Sendable {
     /// The live session at the end of the chain.
     package var info: SessionInfo

@@ -277,7 +277,6 @@ package struct Validation: Sendable {
     }
 }
 
-/// The status of a presented session id.
 package enum SessionStatus: Equatable, Sendable {
     case valid(SessionView)
     /// Ended by a timeout, up to `Limits.expiredGrace` ago.

@@ -5,7 +5,6 @@
 import Bytes
 import Keyspace
 
-/// Encodes the sections of one snapshot.
 package struct SnapshotEncoder: Sendable {
     private let machine: StateMachine
     private var stage = SnapshotSection.header

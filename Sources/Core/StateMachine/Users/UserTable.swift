@@ -301,7 +301,6 @@ extension UserTable {
         }
     }
 
-    /// The contribution of the users to the state digest.
     var digest: UInt64 {
         guard !all.isEmpty || isClosed else { return 0 }
         var writer = ByteWriter(capacity: 128 * all.count)

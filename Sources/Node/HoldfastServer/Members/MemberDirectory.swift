@@ -28,7 +28,6 @@ final class MemberDirectory: Sendable {
         /// The nodes that the configuration file has now.
         var edited: [NodeConfiguration] = []
         var announced: [NodeID: Notice.Ports] = [:]
-        /// The address of each member, by id.
         var members: [NodeID: NodeConfiguration] = [:]
     }
 

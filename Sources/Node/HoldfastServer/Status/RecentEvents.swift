@@ -75,7 +75,6 @@ struct RecentEvents: Sendable {
         }
     }
 
-    /// Reads the groups of one leader.
     private func read(_ numbers: [Int], of groups: [GroupStatus]) async -> EventLists {
         let deadline = ContinuousClock.now + Limits.recentEventsTime
         var lists = EventLists()

@@ -80,7 +80,6 @@ extension StateMachine {
     }
 }
 
-/// The progress of a member, as its leader sees it.
 struct MemberProgress: Sendable {
     var id: NodeID
     /// The last entry that is durable on the member.

@@ -15,7 +15,6 @@ import Requests
 import StateMachine
 
 extension Reactor {
-    /// Queues the messages of a group's turn.
     func collectPublications(of group: LocalGroup) {
         guard !isPlaced || group.id.rawValue == 0 else { return }
         if group.effects.hasSkippedEntries { closeSubscribers("a snapshot has replaced entries") }

@@ -15,7 +15,6 @@ import Requests
 import Sealing
 import StateMachine
 
-/// The events that wait to be reported.
 final class EventReports: Sendable {
     private let state = NIOLockedValueBox((refusals: RefusalTally(), events: [SessionEvent]()))
     /// The report that `deliver` could not send before its task was cancelled.

@@ -15,7 +15,6 @@ final class UserDirectory: Sendable {
     private struct State {
         var users: [User] = []
         var applications = ApplicationTable()
-        /// The positions in `users`, by name.
         var positions: [ArraySlice<UInt8>: Int] = [:]
         /// Any of the users' slow verifiers.
         var decoy: PasswordVerifier?

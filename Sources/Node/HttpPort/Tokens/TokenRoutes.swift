@@ -40,7 +40,6 @@ enum TokenRoute: String, CaseIterable {
     }
 }
 
-/// A well-formed request at a `TokenRoute`.
 protocol TokenRequest: Sendable {
     /// The presented id or refresh token.
     var token: [UInt8] { get }

@@ -52,7 +52,6 @@ struct OperatorCertificate {
         }
     }
 
-    /// Returns whether clients accept the certificate for this host.
     func matchesHost(_ host: String) -> Bool {
         HostName.bytes(of: host).map(leaf.hasAddress) ?? leaf.hasName(host)
     }

@@ -210,7 +210,6 @@ struct TLSContexts: Sendable {
         }
     }
 
-    /// Creates an outbound context that trusts the certificates in a PEM file.
     static func makeOutbound(trusting file: String) throws(Encryption.Failure) -> NIOSSLContext {
         var settings = TLSConfiguration.makeClientConfiguration()
         settings.allowOnlyModernCiphers()

@@ -19,7 +19,6 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     typealias OutboundOut = ByteBuffer
 
     private static let tlsHandshakeRecordType: UInt8 = 0x16
-    /// The TLS record that refuses a handshake.
     private static let handshakeFailureAlert: [UInt8] = [
         0x15,  // record type: alert
         3, 3,  // version: TLS 1.2

@@ -114,7 +114,6 @@ enum BackupFrame {
         return writer.bytes
     }
 
-    /// Returns the number of bytes that follow a frame's head.
     static func length(after head: [UInt8]) throws(DecodeError) -> Int {
         guard head.count == headBytes else { throw .truncated }
         var reader = try ByteReader(checked: head[...])

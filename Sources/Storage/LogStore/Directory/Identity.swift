@@ -18,7 +18,6 @@ import Bytes
 import NodeBasics
 package import RaftCore
 
-/// The node that a data directory belongs to.
 package struct NodeIdentity: Hashable, Sendable {
     package var cluster: ClusterID
     package var node: NodeID

@@ -42,7 +42,6 @@ package struct SmallFileWatch {
 }
 
 extension SnapshotFiles {
-    /// Returns the index of each group's newest snapshot.
     package func newest() throws(LogStoreError) -> [GroupID: LogIndex] {
         Dictionary(try names().map { ($0.group, $0.position.index) }, uniquingKeysWith: max)
     }

@@ -68,7 +68,6 @@ struct VoteFile {
         }
     }
 
-    /// The number of writes, and the records by group.
     typealias Contents = (writes: UInt64, records: [VoteRecord])
 
     /// Reads the file without changing it. Throws the same errors as `init`.

@@ -25,7 +25,6 @@ struct ChainMark: Hashable {
     var chain: ChainValue
 }
 
-/// SipHash-2-4-128.
 struct ChainHash {
     private var v0: UInt64
     private var v1: UInt64

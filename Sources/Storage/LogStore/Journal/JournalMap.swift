@@ -120,7 +120,6 @@ struct JournalMap {
         firstRow = row
     }
 
-    /// The size of the rows before `row`.
     func bytes(before row: UInt64) -> Int {
         guard row > firstRow else { return 0 }
         return rowBytes.prefix(Int(row - firstRow)).reduce(0) { $0 + Int($1) }
@@ -169,7 +168,6 @@ struct JournalMap {
 
     // MARK: Entries
 
-    /// Forgets the group's entries at and after `index`.
     private mutating func dropEntries(_ groupIndex: Int, from index: LogIndex) {
         while let span = groups[groupIndex].spans.last, span.last >= index {
             guard span.first < index else {

@@ -181,7 +181,6 @@ enum RowCodec {
         return max(blob.count, min(length, Limits.rowBytesMax) + overheadBytes)
     }
 
-    /// Decodes a row. Returns the hash of the previous row, and the parts.
     static func decode(_ row: [UInt8]) throws(DecodeError) -> (chain: ChainValue, parts: [RowPart])
     {
         guard row.count >= overheadBytes else { throw .truncated }

@@ -89,7 +89,6 @@ struct KeyUsage {
         latest.filter { $0.key != key }.values.max()
     }
 
-    /// The keys of all remaining rows.
     var keys: Set<RowSeal.Key> { Set(latest.keys) }
 
     /// Forgets the rows before `first`, which were removed.

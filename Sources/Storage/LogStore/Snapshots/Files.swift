@@ -98,7 +98,6 @@ func removeFile(_ path: String) throws(LogStoreError) {
 }
 
 extension ArraySlice<UInt8> {
-    /// Writes all bytes to the open file at `path`.
     func write(to descriptor: CInt, of path: String) throws(LogStoreError) {
         let code = writeAll(self, to: descriptor)
         guard code == 0 else { throw .systemError("write of \(path)", code: code) }

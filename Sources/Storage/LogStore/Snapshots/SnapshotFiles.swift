@@ -265,7 +265,6 @@ struct SnapshotName: Hashable {
 }
 
 extension SnapshotName {
-    /// Returns `nil` if `text` is not the name of a snapshot.
     init?(_ text: String) {
         guard text.hasSuffix(Self.suffix) else { return nil }
         let parts = text.dropLast(Self.suffix.count).split(separator: "-")

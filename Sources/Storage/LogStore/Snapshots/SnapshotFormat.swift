@@ -35,7 +35,6 @@ import Bytes
 import RaftCore
 import Sealing
 
-/// The content of a snapshot file's header.
 struct SnapshotHeader: Hashable {
     var cluster: ClusterID
     var group: GroupID

@@ -15,7 +15,6 @@ package struct SnapshotStreams {
         self.group = group
     }
 
-    /// The number of open snapshots.
     package var count: Int { readers.count }
 
     package mutating func read(_ fetch: SnapshotFetch) throws(LogStoreError) -> FetchedChunk {

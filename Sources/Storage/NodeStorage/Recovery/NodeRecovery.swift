@@ -86,7 +86,6 @@ package struct NodeRecovery {
     private struct DirectoryContents {
         var store: LogStore
         var groups: [RecoveredGroup]
-        /// The state machines of the groups' snapshots.
         var machines: [GroupID: StateMachine] = [:]
     }
 

@@ -174,7 +174,6 @@ package final class PeerAdmissions: Sendable {
 
     // MARK: Connected peers
 
-    /// Notes that a link from the peer has opened.
     package func opened(by hello: Hello) {
         state.withLockedValue { state in
             state.connected.opened(by: hello)
@@ -183,7 +182,6 @@ package final class PeerAdmissions: Sendable {
         }
     }
 
-    /// Notes that a link from the peer has closed.
     package func closed(by node: NodeID) { state.withLockedValue { $0.connected.closed(by: node) } }
 
     package func received(_ notice: Notice) {

@@ -62,7 +62,6 @@ package struct BackupReaders {
     }
 }
 
-/// A request for a chunk of a snapshot's file.
 package struct BackupChunkRequest: Sendable {
     var group: GroupID
     var position: LogPosition

@@ -48,7 +48,6 @@ package protocol AuditLog: AnyObject {
     func add(_ events: [JSON], cursor: String) throws -> Bool
 }
 
-/// An audit log in a local file.
 package final class AuditTrail: AuditLog {
     private let path: String
     /// The cursor of a reader that has read nothing yet.

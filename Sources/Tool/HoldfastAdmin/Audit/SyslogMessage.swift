@@ -22,7 +22,6 @@ package struct SyslogMessage {
 
     private let host: String
 
-    /// Creates a formatter; `host` is the name of this host.
     package init(from host: String) { self.host = Self.headerField(host, bytesMax: 255) }
 
     /// Returns the message; `line` is the event with the hash of the previous line.

@@ -176,7 +176,6 @@ package struct BackupDirectory {
         return result
     }
 
-    /// Returns the header of a backup. Throws if the file is incomplete.
     private func header(of name: String) throws(LogStoreError) -> BackupHeader {
         try BackupReader(path: path + name, keys: nil).header
     }

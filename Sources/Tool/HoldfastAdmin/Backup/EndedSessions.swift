@@ -31,7 +31,6 @@ package struct EndedSessions: Hashable, Sendable {
     }
 
     package private(set) var ids: [ID] = []
-    /// The clusters that the list is from.
     private var clusters: Set<String> = []
     /// The latest time before which events may be missing.
     private var latestStart: Start?

@@ -18,7 +18,6 @@ package struct KeyChange: Hashable, Sendable {
         func needs(_ key: KeyID) -> Bool { key == keys.active || (inUse ?? keys.all).contains(key) }
     }
 
-    /// A node whose keys are unknown.
     package struct Unknown: Hashable, Sendable {
         package var name: String
         package var problem: ProbeError

@@ -60,7 +60,6 @@ package struct LoadTest: Sendable {
         }
     }
 
-    /// Assigns to each node the keys that it serves.
     private func assignKeys(_ leaders: [UInt64?]) {
         for target in targets {
             target.keys = keys.indices

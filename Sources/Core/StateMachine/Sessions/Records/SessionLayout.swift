@@ -153,7 +153,6 @@ enum SessionLayout {
         return tail
     }
 
-    /// Encodes `session` with its fields replaced.
     static func payload(of session: SessionView, with change: FieldChange) -> [UInt8] {
         let bytes = change.fieldBytes + change.rememberedBytes
         let head = session.payload[..<session.fieldsStart]

@@ -37,7 +37,6 @@ package struct SessionView: Equatable, Sendable {
     package var expiresAt: MachineTime { time(at: SessionLayout.expiresAt) }
 
     var touchRule: TouchRule { TouchRule(word: payload.word(at: SessionLayout.idle)) }
-    /// The idle timeout; `nil` for none.
     package var idle: Milliseconds? { touchRule.idle == .zero ? nil : touchRule.idle }
     /// When the session ends without further use; `nil` without idle timeout.
     package var idleExpiresAt: MachineTime? { touchRule.deadline(lastTouch: lastTouch) }

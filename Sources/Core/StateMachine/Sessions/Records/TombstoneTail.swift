@@ -71,7 +71,6 @@ extension TombstoneView {
 
     var tail: TombstoneTail { ending.tail }
 
-    /// Returns the tombstone's payload with these parts replaced.
     func payload(with link: SuccessorLink?, _ tail: TombstoneTail) -> [UInt8] {
         var writer = ByteWriter(capacity: endingStart + 80)
         writer.write(payload[..<endingStart])
