@@ -208,7 +208,10 @@ struct DamageTests {
     @Test("a setting that SQLite ignores is reported")
     func setting() throws {
         // A database in memory has no write-ahead log.
-        let error = LogStoreError.setting(pragma: "journal_mode", wanted: "wal", found: "memory")
+        let error = LogStoreError.unsuitable(
+            "SQLite runs with journal_mode = memory, but durability needs wal. Put the data on a "
+                + "local file system, and use SQLite 3.40 or later with WAL."
+        )
         #expect(throws: error) {
             try Pragmas.apply(to: Database(path: ":memory:"))
         }

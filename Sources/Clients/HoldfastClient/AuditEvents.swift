@@ -53,18 +53,16 @@ extension Sessions {
 extension AuditEvent {
     fileprivate init(_ reply: RESPValue) throws(HoldfastError) {
         let map = try ReplyMap(reply, "EVENTS")
-        self.init(
-            id: try map.text("id"),
-            kind: try map.text("kind"),
-            at: try map.time("at"),
-            handle: try map.textIfPresent("handle"),
-            subject: try map.text("subject"),
-            reason: try map.text("reason"),
-            by: try map.text("by"),
-            ip: try map.text("ip"),
-            successor: try map.textIfPresent("successor"),
-            count: map.has("count") ? try map.number("count") : 0,
-            application: try map.textIfPresent("app")
-        )
+        id = try map.text("id")
+        kind = try map.text("kind")
+        at = try map.time("at")
+        handle = try map.textIfPresent("handle")
+        subject = try map.text("subject")
+        reason = try map.text("reason")
+        by = try map.text("by")
+        ip = try map.text("ip")
+        successor = try map.textIfPresent("successor")
+        count = map.has("count") ? try map.number("count") : 0
+        application = try map.textIfPresent("app")
     }
 }

@@ -55,14 +55,12 @@ extension HoldfastClient.Configuration {
         guard let nodes = reader.stringArray(forKey: "nodes") else {
             throw .invalid("'nodes' is missing or not a list: set it to host:port of nodes")
         }
-        var seeds: [NodeAddress] = []
-        for node in nodes {
+        return try nodes.map { node throws(HoldfastError) in
             guard let address = NodeAddress(node) else {
                 throw .invalid("'nodes': \(node) is not host:port")
             }
-            seeds.append(address)
+            return address
         }
-        return seeds
     }
 
     private static func readTLS(

@@ -123,8 +123,8 @@ public final class HoldfastClient: Service, Sendable {
         let wasRun = lifecycle.withLockedValue { exchange(&$0.wasRunCalled, with: true) }
         guard !wasRun else { throw HoldfastError.invalid("a client can be run only once") }
         await cancelWhenGracefulShutdown {
-            guard self.inMemoryHandler == nil else { return await Self.waitForCancellation() }
-            await self.router.keepMapFresh()
+            guard self.inMemoryHandler != nil else { return await self.router.keepMapFresh() }
+            while await Router.sleepUnlessCancelled(for: .seconds(3_600)) {}
         }
         await drain()
         await router.shutDown()
@@ -158,10 +158,6 @@ public final class HoldfastClient: Service, Sendable {
         running.cancel()
         try await running.value
         return try outcome.get()
-    }
-
-    private static func waitForCancellation() async {
-        while await Router.sleepUnlessCancelled(for: .seconds(3_600)) {}
     }
 
     /// Refuses new calls, and returns when the calls in progress have ended or the task is

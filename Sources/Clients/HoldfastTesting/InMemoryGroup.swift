@@ -28,10 +28,7 @@ struct InMemoryGroup {
     /// Parses and executes one command, and returns its reply.
     mutating func handleRequest(_ arguments: [[UInt8]]) -> RESPValue {
         guard isReachable else { return RESPValue(.notDone("UNAVAILABLE no leader")) }
-        return handle(RequestFrame(arguments: arguments))
-    }
-
-    private mutating func handle(_ frame: RequestFrame) -> RESPValue {
+        let frame = RequestFrame(arguments: arguments)
         do {
             switch try reader.read(frame) {
             case .keyed(let keyed):

@@ -79,7 +79,7 @@ package struct CommandRow: Sendable {
     /// The flags that COMMAND INFO reports. As in Redis, `write` means that the command may modify
     /// data, and `denyoom` that it may use more memory. `noauth` (in Redis, `no_auth`) means that
     /// it needs no login.
-    package let flags: [String]
+    package private(set) var flags: [String]
     /// Parses a request into an operation; `nil` if the command needs a subcommand, or is `redis`.
     let parser: Parser?
     /// The reply for a session id that cannot exist because it is malformed; `nil` for an error.
@@ -140,6 +140,13 @@ package struct CommandRow: Sendable {
         )
         redis = command
         traits = .usesKeys
+    }
+
+    /// Returns the row with this scope and flag, for a command that costs only its arguments.
+    func cheap(in scope: CommandScope, flag: String = "fast") -> CommandRow {
+        var row = self
+        (row.scope, row.tariff, row.flags) = (scope, .arguments, [flag] + flags)
+        return row
     }
 
     func with(_ more: Traits) -> CommandRow {

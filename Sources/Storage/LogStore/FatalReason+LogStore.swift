@@ -26,9 +26,7 @@ extension FatalReason {
         case .damage: self = .damage(text)
         case .missingKey, .noSpaceToSeal: self = .configuration(text)
         case .io, .noSpace, .namesNotDurable: self = .disk(text)
-        case .otherCluster, .otherNode, .otherGroupCount, .unknownFormat, .inUse, .setting,
-            .unfinishedRestore:
-            self = .refused(text)
+        case .unsuitable, .unknownFormat, .inUse, .unfinishedRestore: self = .refused(text)
         case .entryTooLarge, .invalidSnapshot, .closed: self = .bug(text)
         }
     }

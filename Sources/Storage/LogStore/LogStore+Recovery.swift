@@ -44,7 +44,7 @@ extension LogStore {
             var groups = try readJournal(upTo: durable.row, progress)
             // Recovery did not need the unreadable pages. Truncate the write-ahead log before new
             // writes reach them.
-            if hasUnreadablePages { try journal.checkpoint(truncatingWAL: true) }
+            if hasUnreadablePages { try journal.database.checkpoint(truncatingWAL: true) }
             let names = try snapshots.names(groupCount: groupCount)
             let hadVoteFile = votes != nil
             let changed = try reconcileVotes(of: &groups, durable)

@@ -32,7 +32,7 @@ extension LogStore {
         case .rewriting where plan == nil && !hasObsoleteRows:
             try attempt("ending a scrub") {
                 try journal.setWipesFreedPages(false)
-                try journal.checkpoint(truncatingWAL: true)
+                try journal.database.checkpoint(truncatingWAL: true)
             }
             scrub = nil
         default: return false

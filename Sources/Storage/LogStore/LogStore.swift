@@ -326,13 +326,13 @@ package final class LogStore {
     /// Runs a checkpoint if the write-ahead log is long. Call this after each step of the cleaner,
     /// and after each `store` once its completion is reported, so that the report is not delayed.
     package func checkpointIfDue() throws(LogStoreError) {
-        if journal.pagesSinceCheckpoint >= Limits.checkpointPages { try checkpoint() }
+        if journal.database.walPages >= Limits.checkpointPages { try checkpoint() }
     }
 
     /// Copies the write-ahead log into the database, so that it does not grow forever.
     package func checkpoint() throws(LogStoreError) {
         try checkUsable()
-        try attempt("checkpoint") { try journal.checkpoint() }
+        try attempt("checkpoint") { try journal.database.checkpoint(truncatingWAL: false) }
         statistics.checkpoints += 1
     }
 

@@ -7,7 +7,6 @@
 // - io: a call to the disk failed with an unknown result. The store cannot be used any more.
 
 package import Bytes
-import NodeBasics
 package import RaftCore
 package import Sealing
 
@@ -16,20 +15,15 @@ package typealias SectionConsumer = (_ section: ArraySlice<UInt8>) throws(Decode
 
 /// The reason why the store failed. The description says what to do next.
 package enum LogStoreError: Error, Hashable, Sendable {
-    /// The directory belongs to another cluster.
-    case otherCluster(directory: String, found: NodeIdentity, expected: NodeIdentity)
-    /// The directory belongs to another node of this cluster.
-    case otherNode(directory: String, found: NodeIdentity, expected: NodeIdentity)
-    /// The directory was created for another number of shard groups.
-    case otherGroupCount(directory: String, found: Int, expected: Int)
+    /// The directory is for another cluster, node or number of shard groups, or SQLite does not
+    /// apply a setting there on which durability depends.
+    case unsuitable(String)
     /// The directory has a format that this build does not support.
     case unknownFormat(directory: String, found: UInt32)
     /// Another process, or another store in this process, has the directory open.
     case inUse(directory: String)
     /// A restore into the directory was interrupted.
     case unfinishedRestore(directory: String)
-    /// SQLite does not apply a setting on which durability depends.
-    case setting(pragma: String, wanted: String, found: String)
     /// Data is sealed with a missing key. The data is not damaged.
     case missingKey(KeyID, of: String)
     /// Unencrypted data cannot be sealed, because the disk has too little free space. Nothing was
@@ -126,15 +120,7 @@ extension Damage {
 extension LogStoreError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .otherCluster(let directory, let found, let expected):
-            "\(directory) belongs to cluster \(found.cluster.text), not to this one, "
-                + "\(expected.cluster.text). Give this node its own data directory."
-        case .otherNode(let directory, let found, let expected):
-            "\(directory) belongs to node \(found.node.rawValue), not to this one, "
-                + "\(expected.node.rawValue). Give each node its own data directory."
-        case .otherGroupCount(let directory, let found, let expected):
-            "\(directory) contains \(found) shard groups, but the configuration says \(expected). "
-                + "Set 'groups' back to \(found): it cannot be changed for existing data."
+        case .unsuitable(let reason): reason
         case .unknownFormat(let directory, let found):
             "\(directory) has format \(found), for cluster level \(Int(found) - 6), but this "
                 + "version only supports levels up to \(ClusterLevel.latest). Start the version of "
@@ -143,9 +129,6 @@ extension LogStoreError: CustomStringConvertible {
             "\(directory) is already open. Stop the other process, or configure another directory."
         case .unfinishedRestore(let directory):
             "the restore into \(directory) was interrupted. Run 'holdfast restore' again."
-        case .setting(let pragma, let wanted, let found):
-            "SQLite runs with \(pragma) = \(found), but durability needs \(wanted). Put the data "
-                + "on a local file system, and use SQLite 3.40 or later with WAL."
         case .missingKey(let key, let name):
             "\(name) is sealed with the key \(key), which this node does not have. Add it to the "
                 + "keys that the configuration names under 'at-rest'. 'holdfast keys list FILE' "

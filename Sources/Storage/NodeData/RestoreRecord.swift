@@ -40,11 +40,6 @@ package struct RestoreRecord: Hashable, Sendable {
         }
     }
 
-    package init(fingerprint: UInt64, backup: Backup) {
-        state = DataOrigin.state(of: fingerprint)
-        self.backup = backup
-    }
-
     package init(state: UInt64, backup: Backup?) { (self.state, self.backup) = (state, backup) }
 
     /// Creates the record of a node that was added to nodes of that origin; `nil` if they were not

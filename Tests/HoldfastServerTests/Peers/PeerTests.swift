@@ -173,7 +173,7 @@ struct PeerTests {
     func restoreRecord() throws {
         let bench = try TestNode()
         let record = RestoreRecord(
-            fingerprint: .max,
+            state: DataOrigin.state(of: .max),
             backup: .init(
                 cluster: "11111111222233334444555555555555",
                 taken: .now,

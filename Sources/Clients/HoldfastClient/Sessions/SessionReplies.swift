@@ -70,6 +70,13 @@ struct ReplyMap {
         try parsed(name, Choice.init)
     }
 
+    /// Returns the argument that `status` names; `nil` for a live session, which has no status.
+    func end<End>(expired: End, revoked: End, unknown: End) throws(HoldfastError) -> End? {
+        guard has("status") else { return nil }
+        let ends = ["expired": expired, "revoked": revoked, "unknown": unknown]
+        return try parsed("status") { ends[$0] } as End
+    }
+
     func items(_ name: String) throws(HoldfastError) -> [RESPValue] {
         try value(name) { if case .array(let items) = $0 { items } else { nil } }
     }
@@ -183,16 +190,8 @@ extension Validation {
 extension Renewal {
     init(_ reply: RESPValue) throws(HoldfastError) {
         let map = try ReplyMap(reply, "SESSION RENEW")
-        guard map.has("status") else {
-            self = .renewed(try SessionState(map))
-            return
-        }
-        switch try map.text("status") {
-        case "expired": self = .expired
-        case "revoked": self = .revoked
-        case "unknown": self = .unknown
-        default: throw .malformedReply("SESSION RENEW: status")
-        }
+        let end = try map.end(expired: Self.expired, revoked: .revoked, unknown: .unknown)
+        self = if let end { end } else { .renewed(try SessionState(map)) }
     }
 }
 

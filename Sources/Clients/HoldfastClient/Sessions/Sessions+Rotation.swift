@@ -102,15 +102,7 @@ public enum Rotation: Equatable, Sendable {
 extension Rotation {
     init(_ reply: RESPValue) throws(HoldfastError) {
         let map = try ReplyMap(reply, "SESSION ROTATE")
-        guard map.has("status") else {
-            self = .rotated(try Session(map))
-            return
-        }
-        switch try map.text("status") {
-        case "expired": self = .expired
-        case "revoked": self = .revoked
-        case "unknown": self = .unknown
-        default: throw .malformedReply("SESSION ROTATE: status")
-        }
+        let end = try map.end(expired: Self.expired, revoked: .revoked, unknown: .unknown)
+        self = if let end { end } else { .rotated(try Session(map)) }
     }
 }

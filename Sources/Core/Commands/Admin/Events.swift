@@ -231,44 +231,13 @@ extension SessionEvent {
 
 extension SessionEvent.Kind {
     /// The kind's name in replies.
-    package var wireName: String {
-        switch self {
-        case .created: "created"
-        case .renewed: "renewed"
-        case .rotated: "rotated"
-        case .expired: "expired"
-        case .revoked: "revoked"
-        case .mismatch: "mismatch"
-        case .limitReached: "limit-reached"
-        case .usedAfterEnd: "used-after-end"
-        case .moved: "moved"
-        case .twoPlaces: "two-places"
-        case .newDevice: "new-device"
-        case .forgotten: "forgotten"
-        case .userAdded: "user-added"
-        case .userRemoved: "user-removed"
-        case .userEnabled: "user-enabled"
-        case .userDisabled: "user-disabled"
-        case .passwordChanged: "password-changed"
-        case .roleChanged: "role-changed"
-        case .policySet: "policy-set"
-        case .policyEnded: "policy-ended"
-        case .levelRaised: "level-raised"
-        case .memberAdded: "member-added"
-        case .memberPromoted: "member-promoted"
-        case .memberRemoved: "member-removed"
-        case .keyChanged: "key-changed"
-        case .sessionKeysAdded: "session-keys-added"
-        case .sessionKeysRemoved: "session-keys-removed"
-        case .applicationAdded: "app-added"
-        case .applicationChanged: "app-changed"
-        case .applicationRemoved: "app-removed"
-        case .applicationEmptied: "app-emptied"
-        case .userMoved: "user-moved"
-        case .backupTaken: "backup-taken"
-        case .loginRefused: "login-refused"
-        case .commandRefused: "command-refused"
-        case .idsGuessed: "ids-guessed"
+    package var wireName: String { Self.wireNames[self, default: ""] }
+
+    /// The names of the cases with hyphens, such as `used-after-end`. A test lists them all.
+    private static let wireNames = Dictionary(
+        uniqueKeysWithValues: allCases.map { kind in
+            let letters = "\(kind)".map { $0.isUppercase ? "-" + $0.lowercased() : String($0) }
+            return (kind, letters.joined().replacing("application", with: "app"))
         }
-    }
+    )
 }

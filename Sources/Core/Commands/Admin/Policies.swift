@@ -312,7 +312,7 @@ extension SessionPolicy {
             .init("token-reuse", .text(reuse == .report ? "report" : "end")),
             .init("remember", seconds(tombstoneRetention)),
             .init("ip-bits", .text("\(binding.ipv4Bits)/\(binding.ipv6Bits)")),
-            .init("agent", .text(binding.agent.wireName)),
+            .init("agent", .text("\(binding.agent)")),
             .init("proof", seconds(binding.proofEvery)),
             .init("mismatch", .text(binding.action.wireName)),
         ]
@@ -322,16 +322,6 @@ extension SessionPolicy {
         if hasPlaces { pairs.append(.init("places", .text("on"))) }
         // `PolicyCommand.joined` fills in the cluster's counts.
         return .map(pairs + [.init("groups", .integer(1)), .init("of", .integer(1))])
-    }
-}
-
-extension Binding.AgentRule {
-    fileprivate var wireName: String {
-        switch self {
-        case .off: "off"
-        case .family: "family"
-        case .exact: "exact"
-        }
     }
 }
 

@@ -192,8 +192,9 @@ extension RequestReader {
         _ index: Int
     ) throws(ErrorReply) -> ArraySlice<UInt8> {
         let name = frame.bytes(index)
+        // The prefix is reserved for nodes and the CLI, which log in with the cluster's keys.
         guard 1...Limits.userNameBytes ~= name.count,
-            name.allSatisfy({ (0x21...0x7e).contains($0) }), !UserRole.isReserved(name)
+            name.allSatisfy({ (0x21...0x7e).contains($0) }), !name.starts(with: "holdfast-".utf8)
         else {
             throw ErrorReply(
                 "ERR a user's name has 1 to \(Limits.userNameBytes) visible ASCII characters, and "
@@ -236,11 +237,6 @@ extension RequestReader {
 }
 
 extension UserRole {
-    /// Returns whether a name is reserved for nodes and the CLI, which log in with the cluster's
-    /// keys.
-    fileprivate static func isReserved(_ name: [UInt8]) -> Bool {
-        name.starts(with: "holdfast-".utf8)
-    }
 
     package init?(name: String) {
         guard let role = Self.allCases.first(where: { $0.name == name }) else { return nil }

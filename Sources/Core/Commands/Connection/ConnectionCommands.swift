@@ -9,48 +9,29 @@ extension CommandTable {
             "PING [message]",
             "Returns PONG, or the given message.",
             .user,
-            scope: .connection,
-            tariff: .arguments,
-            RequestReader.ping,
-            flags: "fast"
-        ).with([.runsInScripts, .pings]),
+            RequestReader.ping
+        ).cheap(in: .connection).with([.runsInScripts, .pings]),
+        CommandRow("ECHO message", "Returns the given message.", .user, RequestReader.echo)
+            .cheap(in: .connection).with(.runsInScripts),
         CommandRow(
-            "ECHO message",
-            "Returns the given message.",
-            .user,
-            scope: .connection,
-            tariff: .arguments,
-            RequestReader.echo,
-            flags: "fast"
-        ).with(.runsInScripts),
-        .init(
             "HELLO [version [AUTH user password] [SETNAME name] [APP name]]",
             "Describes the server, and optionally selects the protocol and logs in. "
                 + "With APP an operator works in another application than the default one.",
             .anyone,
-            scope: .connection,
-            tariff: .arguments,
-            RequestReader.hello,
-            flags: "fast"
-        ),
+            RequestReader.hello
+        ).cheap(in: .connection),
         CommandRow(
             "SELECT database",
             "Selects one of the databases 0 to 15. In an application, 0 means its first.",
             .user,
-            scope: .application,
-            tariff: .arguments,
-            RequestReader.select,
-            flags: "fast"
-        ).with(.runsInScripts),
-        .init(
+            RequestReader.select
+        ).cheap(in: .application).with(.runsInScripts),
+        CommandRow(
             "AUTH [user] password",
             "Logs the connection in as a user.",
             .anyone,
-            scope: .connection,
-            tariff: .arguments,
-            RequestReader.auth,
-            flags: "fast"
-        ),
+            RequestReader.auth
+        ).cheap(in: .connection),
         .init(
             "ACL subcommand [argument...]",
             "Lists the users, or returns the user of the connection.",
@@ -79,24 +60,14 @@ extension CommandTable {
             scope: .cluster,
             local: .users(.rules)
         ),
-        .init(
-            "QUIT [argument...]",
-            "Closes the connection.",
-            .anyone,
-            scope: .connection,
-            tariff: .arguments,
-            local: .quit,
-            flags: "fast"
-        ),
-        .init(
+        CommandRow("QUIT [argument...]", "Closes the connection.", .anyone, local: .quit)
+            .cheap(in: .connection),
+        CommandRow(
             "RESET",
             "Logs the connection out, and makes it like a new one.",
             .anyone,
-            scope: .connection,
-            tariff: .arguments,
-            local: .reset,
-            flags: "fast"
-        ),
+            local: .reset
+        ).cheap(in: .connection),
     ]
 
     static let server: [CommandRow] = [
@@ -197,24 +168,18 @@ extension CommandTable {
             scope: .connection,
             tariff: .arguments
         ),
-        .init(
+        CommandRow(
             "ROLE",
             "Returns 'master' on every node, whichever shard groups it leads.",
             .user,
-            scope: .connection,
-            tariff: .arguments,
-            local: .reply(.array([.text("master"), .integer(0), .array([])])),
-            flags: "fast"
-        ),
+            local: .reply(.array([.text("master"), .integer(0), .array([])]))
+        ).cheap(in: .connection),
         CommandRow(
             "TIME",
             "Returns the Unix time in seconds and microseconds.",
             .user,
-            scope: .connection,
-            tariff: .arguments,
-            local: .time,
-            flags: "fast"
-        ).with(.runsInScripts),
+            local: .time
+        ).cheap(in: .connection).with(.runsInScripts),
     ]
 
     static let cluster: [CommandRow] = [
@@ -249,24 +214,18 @@ extension CommandTable {
             tariff: .arguments,
             RequestReader.keySlot
         ),
-        .init(
+        CommandRow(
             "READONLY",
             "Has no effect, because reads always return current data.",
             .user,
-            scope: .connection,
-            tariff: .arguments,
-            local: .reply(.ok),
-            flags: "fast"
-        ),
-        .init(
+            local: .reply(.ok)
+        ).cheap(in: .connection),
+        CommandRow(
             "READWRITE",
             "Has no effect, because reads always return current data.",
             .user,
-            scope: .connection,
-            tariff: .arguments,
-            local: .reply(.ok),
-            flags: "fast"
-        ),
+            local: .reply(.ok)
+        ).cheap(in: .connection),
     ]
 }
 

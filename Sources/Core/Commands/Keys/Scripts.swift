@@ -108,43 +108,23 @@ package enum ScriptCommand: Sendable {
 }
 
 extension CommandTable {
-    private static let values = "numkeys [argument...]"
+    private static func eval(_ start: String, _ summary: String, flags: String = "") -> CommandRow {
+        .init(
+            "\(start) numkeys [argument...]",
+            summary,
+            .app,
+            scope: .database,
+            tariff: .commands,
+            RequestReader.eval,
+            flags: flags
+        )
+    }
 
     static let scripts: [CommandRow] = [
-        .init(
-            "EVAL script \(values)",
-            "Runs a Lua script.",
-            .app,
-            scope: .database,
-            tariff: .commands,
-            RequestReader.eval
-        ),
-        .init(
-            "EVALSHA sha1 \(values)",
-            "Runs a script that was loaded or run before.",
-            .app,
-            scope: .database,
-            tariff: .commands,
-            RequestReader.eval
-        ),
-        .init(
-            "EVAL_RO script \(values)",
-            "Runs a script that may only read.",
-            .app,
-            scope: .database,
-            tariff: .commands,
-            RequestReader.eval,
-            flags: "readonly"
-        ),
-        .init(
-            "EVALSHA_RO sha1 \(values)",
-            "Runs a known script that may only read.",
-            .app,
-            scope: .database,
-            tariff: .commands,
-            RequestReader.eval,
-            flags: "readonly"
-        ),
+        eval("EVAL script", "Runs a Lua script."),
+        eval("EVALSHA sha1", "Runs a script that was loaded or run before."),
+        eval("EVAL_RO script", "Runs a script that may only read.", flags: "readonly"),
+        eval("EVALSHA_RO sha1", "Runs a known script that may only read.", flags: "readonly"),
         .init(
             "SCRIPT subcommand [argument...]",
             "Manages the known scripts.",

@@ -28,42 +28,26 @@ package enum SubscriptionCommand: Sendable {
 
 extension CommandTable {
     static let subscriptions: [CommandRow] = [
-        .init(
-            "SUBSCRIBE channel...",
-            "Listens to channels.",
-            .app,
-            scope: .application,
-            tariff: .arguments,
-            RequestReader.subscribe,
-            flags: "pubsub"
-        ),
-        .init(
+        CommandRow("SUBSCRIBE channel...", "Listens to channels.", .app, RequestReader.subscribe)
+            .cheap(in: .application, flag: "pubsub"),
+        CommandRow(
             "PSUBSCRIBE pattern...",
             "Listens to the channels that match.",
             .app,
-            scope: .application,
-            tariff: .arguments,
-            RequestReader.subscribe,
-            flags: "pubsub"
-        ),
-        .init(
+            RequestReader.subscribe
+        ).cheap(in: .application, flag: "pubsub"),
+        CommandRow(
             "UNSUBSCRIBE [channel...]",
             "Stops listening to channels.",
             .user,
-            scope: .application,
-            tariff: .arguments,
-            RequestReader.unsubscribe,
-            flags: "pubsub"
-        ),
-        .init(
+            RequestReader.unsubscribe
+        ).cheap(in: .application, flag: "pubsub"),
+        CommandRow(
             "PUNSUBSCRIBE [pattern...]",
             "Stops listening to patterns.",
             .user,
-            scope: .application,
-            tariff: .arguments,
-            RequestReader.unsubscribe,
-            flags: "pubsub"
-        ),
+            RequestReader.unsubscribe
+        ).cheap(in: .application, flag: "pubsub"),
         .init(
             "PUBSUB subcommand [argument...]",
             "Describes the subscriptions at this node.",

@@ -11,15 +11,8 @@ package enum TransactionCommand: Sendable {
 
 extension CommandTable {
     static let transactions: [CommandRow] = [
-        .init(
-            "MULTI",
-            "Begins a transaction.",
-            .app,
-            scope: .database,
-            tariff: .arguments,
-            local: .transaction(.multi),
-            flags: "fast"
-        ),
+        CommandRow("MULTI", "Begins a transaction.", .app, local: .transaction(.multi))
+            .cheap(in: .database),
         .init(
             "EXEC",
             "Runs the transaction, unless a watched key has changed.",
@@ -28,15 +21,8 @@ extension CommandTable {
             tariff: .commands,
             local: .transaction(.exec)
         ),
-        .init(
-            "DISCARD",
-            "Drops the transaction.",
-            .app,
-            scope: .database,
-            tariff: .arguments,
-            local: .transaction(.discard),
-            flags: "fast"
-        ),
+        CommandRow("DISCARD", "Drops the transaction.", .app, local: .transaction(.discard))
+            .cheap(in: .database),
         .init(
             "WATCH key...",
             "Lets EXEC fail if one of the keys changes.",
@@ -46,15 +32,8 @@ extension CommandTable {
             RequestReader.watch,
             flags: "fast"
         ),
-        .init(
-            "UNWATCH",
-            "Forgets the watched keys.",
-            .app,
-            scope: .database,
-            tariff: .arguments,
-            local: .transaction(.unwatch),
-            flags: "fast"
-        ),
+        CommandRow("UNWATCH", "Forgets the watched keys.", .app, local: .transaction(.unwatch))
+            .cheap(in: .database),
     ]
 }
 

@@ -4,27 +4,9 @@ import HoldfastWire
 
 enum Hashes {
     static let commands: [RedisCommand] = [
-        .init(
-            "HSET key <field value>...",
-            "Sets fields, and returns how many are new.",
-            [.grows, .fast],
-            price: .put(hasValues: true),
-            write: hset
-        ),
-        .init(
-            "HMSET key <field value>...",
-            "Sets fields.",
-            [.grows, .fast],
-            price: .put(hasValues: true),
-            write: hset
-        ),
-        .init(
-            "HSETNX key field value",
-            "Sets a field if it does not exist.",
-            [.grows, .fast],
-            price: .put(hasValues: true),
-            write: hsetnx
-        ),
+        setter("HSET key <field value>...", "Sets fields, and returns how many are new.", hset),
+        setter("HMSET key <field value>...", "Sets fields.", hset),
+        setter("HSETNX key field value", "Sets a field if it does not exist.", hsetnx),
         .init(
             "HGET key field",
             "Returns the value of a field.",
@@ -54,21 +36,9 @@ enum Hashes {
             price: .remove,
             write: hdel
         ),
-        .init("HLEN key", "Returns the number of fields.", [.fast], price: .lookup, read: hlen),
-        .init(
-            "HEXISTS key field",
-            "Returns whether a field exists.",
-            [.fast],
-            price: .lookup,
-            read: hexists
-        ),
-        .init(
-            "HSTRLEN key field",
-            "Returns the length of a field's value in bytes.",
-            [.fast],
-            price: .lookup,
-            read: hstrlen
-        ),
+        .quickRead("HLEN key", "Returns the number of fields.", hlen),
+        .quickRead("HEXISTS key field", "Returns whether a field exists.", hexists),
+        .quickRead("HSTRLEN key field", "Returns the length of a field's value in bytes.", hstrlen),
         .init(
             "HINCRBY key field increment",
             "Adds to the number in a field.",
@@ -100,6 +70,14 @@ enum Hashes {
             read: hscan
         ),
     ]
+
+    private static func setter(
+        _ syntax: String,
+        _ summary: String,
+        _ write: @escaping RedisCommand.Write
+    ) -> RedisCommand {
+        .init(syntax, summary, [.grows, .fast], price: .put(hasValues: true), write: write)
+    }
 
     private static func hash(_ keyspace: Keyspace, _ call: Call) throws(ErrorReply) -> RecordID? {
         try keyspace.collection(keyspace.find(call.key(1)), .hash)

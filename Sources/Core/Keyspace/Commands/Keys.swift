@@ -25,13 +25,7 @@ enum Keys {
             price: .lookup,
             read: exists
         ),
-        .init(
-            "TYPE key",
-            "Returns 'string', 'hash', 'set', 'list' or 'none'.",
-            [.fast],
-            price: .lookup,
-            read: type
-        ),
+        .quickRead("TYPE key", "Returns 'string', 'hash', 'set', 'list' or 'none'.", type),
         .init(
             "MEMORY USAGE key [SAMPLES count]",
             "Returns the bytes that a key takes, as `used_memory` counts them.",
@@ -54,34 +48,10 @@ enum Keys {
             price: .expiry,
             write: persist
         ),
-        .init(
-            "TTL key",
-            "Returns the seconds until a key expires.",
-            [.fast, .readsDeadline],
-            price: .lookup,
-            readAt: ttl
-        ),
-        .init(
-            "PTTL key",
-            "Returns the milliseconds until a key expires.",
-            [.fast, .readsDeadline],
-            price: .lookup,
-            readAt: ttl
-        ),
-        .init(
-            "EXPIRETIME key",
-            "Returns when a key expires, in Unix seconds.",
-            [.fast, .readsDeadline],
-            price: .lookup,
-            readAt: ttl
-        ),
-        .init(
-            "PEXPIRETIME key",
-            "Returns when a key expires, in Unix milliseconds.",
-            [.fast, .readsDeadline],
-            price: .lookup,
-            readAt: ttl
-        ),
+        deadline("TTL key", "Returns the seconds until a key expires."),
+        deadline("PTTL key", "Returns the milliseconds until a key expires."),
+        deadline("EXPIRETIME key", "Returns when a key expires, in Unix seconds."),
+        deadline("PEXPIRETIME key", "Returns when a key expires, in Unix milliseconds."),
         .init(
             "TOUCH key...",
             "Returns how many of the keys exist, as EXISTS does.",
@@ -167,6 +137,10 @@ enum Keys {
             write: flush
         ),
     ]
+
+    private static func deadline(_ syntax: String, _ summary: String) -> RedisCommand {
+        .init(syntax, summary, [.fast, .readsDeadline], price: .lookup, readAt: ttl)
+    }
 
     private static func expire(
         _ syntax: String,

@@ -5,20 +5,8 @@ import HoldfastWire
 
 enum Lists {
     static let commands: [RedisCommand] = [
-        .init(
-            "LPUSH key element...",
-            "Adds elements at the start of a list, and returns its length.",
-            [.grows, .fast],
-            price: .listGrowth(from: 2),
-            write: push(at: .head, creates: true)
-        ),
-        .init(
-            "LPUSHX key element...",
-            "Adds elements at the start of a list, if it exists.",
-            [.grows, .fast],
-            price: .listGrowth(from: 2),
-            write: push(at: .head, creates: false)
-        ),
+        pushCommand("LPUSH", at: .head, creates: true),
+        pushCommand("LPUSHX", at: .head, creates: false),
         .init(
             "LPOP key [count]",
             "Removes and returns elements at the start of a list.",
@@ -27,20 +15,8 @@ enum Lists {
             price: .listElements + .listRemoval,
             write: pop(at: .head)
         ),
-        .init(
-            "RPUSH key element...",
-            "Adds elements at the end of a list, and returns its length.",
-            [.grows, .fast],
-            price: .listGrowth(from: 2),
-            write: push(at: .tail, creates: true)
-        ),
-        .init(
-            "RPUSHX key element...",
-            "Adds elements at the end of a list, if it exists.",
-            [.grows, .fast],
-            price: .listGrowth(from: 2),
-            write: push(at: .tail, creates: false)
-        ),
+        pushCommand("RPUSH", at: .tail, creates: true),
+        pushCommand("RPUSHX", at: .tail, creates: false),
         .init(
             "RPOP key [count]",
             "Removes and returns elements at the end of a list.",
@@ -97,6 +73,17 @@ enum Lists {
     ]
 
     enum End { case head, tail }
+
+    private static func pushCommand(_ name: String, at end: End, creates: Bool) -> RedisCommand {
+        .init(
+            "\(name) key element...",
+            "Adds elements at the \(end == .head ? "start" : "end") of a list, "
+                + (creates ? "and returns its length." : "if it exists."),
+            [.grows, .fast],
+            price: .listGrowth(from: 2),
+            write: push(at: end, creates: creates)
+        )
+    }
 
     static func push(at end: End, creates: Bool) -> RedisCommand.Write {
         { keyspace, call throws(ErrorReply) in

@@ -104,6 +104,13 @@ package final class RedisCommand: Sendable {
         self.handling = handling
     }
 
+    /// Creates a fast command that costs only the lookup of its key or member.
+    static func quickRead(_ syntax: String, _ summary: String, _ read: @escaping Read)
+        -> RedisCommand
+    {
+        RedisCommand(syntax, summary, [.fast], price: .lookup, read: read)
+    }
+
     /// All commands, by their categories in Redis.
     package static let groups = [
         (name: "string", commands: Strings.commands), (name: "hash", commands: Hashes.commands),

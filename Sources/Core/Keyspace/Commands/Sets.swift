@@ -19,21 +19,9 @@ enum Sets {
                 price: .remove,
                 write: srem
             ),
-            .init("SMEMBERS key", "Returns all members.", price: .members, read: combine),
-            .init(
-                "SCARD key",
-                "Returns the number of members.",
-                [.fast],
-                price: .lookup,
-                read: scard
-            ),
-            .init(
-                "SISMEMBER key member",
-                "Returns whether a set has a member.",
-                [.fast],
-                price: .lookup,
-                read: sismember
-            ),
+            combination("SMEMBERS key", "Returns all members."),
+            .quickRead("SCARD key", "Returns the number of members.", scard),
+            .quickRead("SISMEMBER key member", "Returns whether a set has a member.", sismember),
             .init(
                 "SMISMEMBER key member...",
                 "Returns that for each given member.",
@@ -71,24 +59,9 @@ enum Sets {
                 price: .memberPage,
                 read: sscan
             ),
-            .init(
-                "SUNION key...",
-                "Returns the members that any of the sets has.",
-                price: .members,
-                read: combine
-            ),
-            .init(
-                "SINTER key...",
-                "Returns the members that all sets have.",
-                price: .members,
-                read: combine
-            ),
-            .init(
-                "SDIFF key...",
-                "Returns the members that only the first set has.",
-                price: .members,
-                read: combine
-            ),
+            combination("SUNION key...", "Returns the members that any of the sets has."),
+            combination("SINTER key...", "Returns the members that all sets have."),
+            combination("SDIFF key...", "Returns the members that only the first set has."),
         ]
         + ["SUNION", "SINTER", "SDIFF"].map {
             .init(
@@ -100,6 +73,10 @@ enum Sets {
                 write: store
             )
         }
+
+    private static func combination(_ syntax: String, _ summary: String) -> RedisCommand {
+        .init(syntax, summary, price: .members, read: combine)
+    }
 
     static let choice =
         "The count is at most \(KeyspaceLimits.keysPerCall), and the choice is not uniform."

@@ -19,13 +19,7 @@ enum Strings {
             price: .values,
             read: mget
         ),
-        .init(
-            "STRLEN key",
-            "Returns the length of a key's value in bytes.",
-            [.fast],
-            price: .lookup,
-            read: strlen
-        ),
+        .quickRead("STRLEN key", "Returns the length of a key's value in bytes.", strlen),
         .init(
             "SET key value [NX|XX] [GET] [\(expiry)|KEEPTTL]",
             "Sets the value of a key, optionally with an expiry or a condition.",
@@ -120,34 +114,10 @@ enum Strings {
             price: .rewrite(setrangeLength),
             write: setrange
         ),
-        .init(
-            "INCR key",
-            "Adds 1 to the number in a key, and returns the result.",
-            [.grows, .fast],
-            price: .integerSum(),
-            write: incr
-        ),
-        .init(
-            "DECR key",
-            "Subtracts 1 from the number in a key.",
-            [.grows, .fast],
-            price: .integerSum(subtracts: true),
-            write: decr
-        ),
-        .init(
-            "INCRBY key increment",
-            "Adds to the number in a key.",
-            [.grows, .fast],
-            price: .integerSum(),
-            write: incr
-        ),
-        .init(
-            "DECRBY key decrement",
-            "Subtracts from the number in a key.",
-            [.grows, .fast],
-            price: .integerSum(subtracts: true),
-            write: decr
-        ),
+        increment("INCR key", "Adds 1 to the number in a key, and returns the result."),
+        decrement("DECR key", "Subtracts 1 from the number in a key."),
+        increment("INCRBY key increment", "Adds to the number in a key."),
+        decrement("DECRBY key decrement", "Subtracts from the number in a key."),
         .init(
             "INCRBYFLOAT key increment",
             "Adds a fraction to the number in a key.",
@@ -157,6 +127,14 @@ enum Strings {
             write: incrbyfloat
         ),
     ]
+
+    private static func increment(_ syntax: String, _ summary: String) -> RedisCommand {
+        .init(syntax, summary, [.grows, .fast], price: .integerSum(), write: incr)
+    }
+
+    private static func decrement(_ syntax: String, _ summary: String) -> RedisCommand {
+        .init(syntax, summary, [.grows, .fast], price: .integerSum(subtracts: true), write: decr)
+    }
 
     private static let expiry =
         "EX seconds|PX milliseconds|EXAT unix-seconds|PXAT unix-milliseconds"

@@ -16,7 +16,6 @@
 
 import ClusterConfig
 import FoundationEssentials
-import Glibc
 import HoldfastTLS
 import NIOCore
 import NIOSSL

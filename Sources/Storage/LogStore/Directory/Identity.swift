@@ -109,16 +109,22 @@ struct Identity: Hashable {
     ) throws(LogStoreError) {
         try requireSupportedFormat(directory)
         guard node.cluster == expected.node.cluster else {
-            throw .otherCluster(directory: directory, found: node, expected: expected.node)
+            throw .unsuitable(
+                "\(directory) belongs to cluster \(node.cluster.text), not to this one, "
+                    + "\(expected.node.cluster.text). Give this node its own data directory."
+            )
         }
         guard node.node == expected.node.node else {
-            throw .otherNode(directory: directory, found: node, expected: expected.node)
+            throw .unsuitable(
+                "\(directory) belongs to node \(node.node.rawValue), not to this one, "
+                    + "\(expected.node.node.rawValue). Give each node its own data directory."
+            )
         }
         guard groupCount == expected.groupCount else {
-            throw .otherGroupCount(
-                directory: directory,
-                found: groupCount,
-                expected: expected.groupCount
+            throw .unsuitable(
+                "\(directory) contains \(groupCount) shard groups, but the configuration says "
+                    + "\(expected.groupCount). Set 'groups' back to \(groupCount): it cannot be "
+                    + "changed for existing data."
             )
         }
     }

@@ -17,10 +17,6 @@ import Glibc
 struct Journal {
     let database: Database
 
-    /// The pages written to the write-ahead log since the last checkpoint; valid after the first
-    /// commit.
-    var pagesSinceCheckpoint: Int { database.walPages }
-
     /// Opens the database, whose file must exist, and creates the tables if it is empty. A new
     /// journal starts after `origin`. `isSealed` marks a new journal as holding only sealed rows.
     init(path: String, origin: ChainMark, isSealed: Bool) throws {
@@ -115,7 +111,7 @@ struct Journal {
     /// VACUUM would use both a file in SQLite's temporary directory and the write-ahead log: twice
     /// the space, half of it on another file system.)
     func copy(to path: String) throws {
-        try checkpoint(truncatingWAL: true)
+        try database.checkpoint(truncatingWAL: true)
         try database.execute("VACUUM INTO ?", [.text(path)])
     }
 
@@ -249,11 +245,6 @@ struct Journal {
             """,
             [.integer(Int64(bytes))]
         )
-    }
-
-    /// Copies the write-ahead log into the database. `truncatingWAL` also truncates its file.
-    func checkpoint(truncatingWAL: Bool = false) throws {
-        try database.checkpoint(truncatingWAL: truncatingWAL)
     }
 
     /// Closes the database. Closing the last connection also copies the write-ahead log into it,

@@ -25,10 +25,10 @@ enum Pragmas {
         for pragma in settings {
             let found = try database.pragma(pragma.name) ?? "nothing"
             guard found == pragma.expected else {
-                throw LogStoreError.setting(
-                    pragma: pragma.name,
-                    wanted: pragma.expected,
-                    found: found
+                throw LogStoreError.unsuitable(
+                    "SQLite runs with \(pragma.name) = \(found), but durability needs "
+                        + "\(pragma.expected). Put the data on a local file system, and use "
+                        + "SQLite 3.40 or later with WAL."
                 )
             }
         }

@@ -14,25 +14,16 @@ package import RaftCore
 import Sealing
 
 package struct SnapshotFiles: Sendable {
-    private let directory: String
-    private let cluster: ClusterID
+    let directory: String
+    let cluster: ClusterID
     let keys: SealingKeys
     /// The format of the data directory; `nil` if the snapshots are outside a data directory or are
     /// only read.
-    private let format: DirectoryFormat?
+    var format: DirectoryFormat?
     let stored = StoredSnapshots()
+}
 
-    init(
-        directory: String,
-        cluster: ClusterID,
-        keys: SealingKeys,
-        format: DirectoryFormat? = nil
-    ) {
-        self.directory = directory
-        self.format = format
-        self.cluster = cluster
-        self.keys = keys
-    }
+extension SnapshotFiles {
 
     /// The snapshots of the data directory at `path`, which no store has open.
     init(in path: String, of cluster: ClusterID, _ keys: SealingKeys) {

@@ -10,7 +10,6 @@
 
 import Bytes
 package import ClusterConfig
-import Glibc
 import HoldfastWire
 import Keyspace
 import LogStore
@@ -279,7 +278,7 @@ package struct Restore {
         try PeersFile(directory: stagingDirectory).write(KnownPeers(own: hello))
         try InitialMembersFile(directory: stagingDirectory).write(members.memberships)
         let record = RestoreRecord(
-            fingerprint: LogStore.fingerprint(of: state.bytes),
+            state: DataOrigin.state(of: LogStore.fingerprint(of: state.bytes)),
             backup: .init(
                 cluster: summary.cluster,
                 taken: backup.completeUntil,

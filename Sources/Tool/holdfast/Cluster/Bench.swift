@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import Bytes
-import ClusterConfig
 import ClusterStatus
 import HoldfastAdmin
 

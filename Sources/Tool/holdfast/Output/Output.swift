@@ -4,7 +4,6 @@
 
 import Bytes
 import Glibc
-import HoldfastAdmin
 import NodeBasics
 
 /// Prints lines to standard output. If that fails, ends the process with exit code 74. A reader
