@@ -300,7 +300,15 @@ package final class BackupFollower: Sendable {
     private func report(_ reread: (KnownCluster) -> KnownCluster) async throws {
         while true {
             let known = await reread(cluster).withAllMembers()
-            guard known.id == cluster.id else { throw Change.cluster }
+            guard known.id == cluster.id else {
+                // A restore writes the configuration of one node. Until the new cluster runs, the
+                // restores of the others need the record that the old one is still down.
+                for node in known.nodes where (try? await known.identify(node)) != nil {
+                    throw Change.cluster
+                }
+                try await Task.sleep(for: .seconds(2))
+                continue
+            }
             let settings = await known.settingsForBackup()?.checksum
             let isCurrent = state.withLock { state in
                 (state.cluster, state.settings) = (known, settings ?? state.settings)

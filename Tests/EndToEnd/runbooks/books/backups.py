@@ -42,6 +42,10 @@ def followed(cluster: Cluster, restore: str, _start: str, _ready: str, _follow: 
     follow(cluster)
     cluster.stop(*cluster.nodes, by=signal.SIGKILL)
     cluster.shell.repeat(f"{cluster.shell.use(restore)} --data trial")
+    # That has rewritten the follower's configuration. It must go on watching the lost cluster for several rereadings.
+    log = max((cluster.folder / "DIRECTORY").glob("*.hflog"))
+    rewritten = time.time()
+    wait(lambda: log.stat().st_mtime > rewritten + 5, "the follower still writes its log")
     restore_all(cluster, restore)
 
 
