@@ -86,7 +86,8 @@ class Holdfast(Store):
         run(self.programs / "holdfast", "keys", "new", self.folder / "keys")
         super().begin()
         with open(self.folder / "proxy.log", "w") as log:
-            subprocess.Popen([self.programs / "holdfast", "proxy", "--config", self.config], stdout=log, stderr=log)
+            command = [self.programs / "holdfast", "proxy", "--insecure", "--config", self.config]
+            subprocess.Popen(command, stdout=log, stderr=log)
         self.wait(lambda: is_listening(PROXY_PORT), "the proxy does not start")
 
     def start(self, node: Node) -> None:

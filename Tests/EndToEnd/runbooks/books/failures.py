@@ -88,7 +88,8 @@ def skip_command(cluster: Cluster, sample: str, setting: str, check: str) -> Non
                 cluster.start(node)
         return re.findall(rf"skip=(\S+) .*{re.escape(message)}", "".join(node.log.read_text() for node in cluster.nodes))
 
-    cluster.begin("timing: {election: 2s}")
+    # With its default limit, a node would refuse the transaction.
+    cluster.begin("timing: {election: 2s}", "limits: {max-memory: 4GiB}")
     # The nodes have enough memory for their work so far, but not for a transaction that creates 90 MiB of values.
     cluster.limits = f"--as={max(map(address_space, cluster.nodes)) + (32 << 20)}"
     cluster.restart_each()
