@@ -112,6 +112,7 @@ final class ClockCluster: BareCluster {
         case 8 where pause(of: id) == 0:
             log("\(id.rawValue) is paused for \(duration) ms")
             pausedUntil[id] = now + duration
+            checker.pauses.append(now..<now + duration)
             checker.recordSilence(of: duration)
             // The clocks of a virtual machine may stop with it.
             guard wrong.contains(id), random.chance(permille: 500) else { return }

@@ -40,6 +40,8 @@ struct TimeChecker {
     /// For how long clocks have stood still since the last entry.
     var stopped = 0
     private var lost = 0
+    /// The true times in which a node was paused. It then reads reports that are up to so old.
+    var pauses: [Range<Int>] = []
 
     init(areMostRight: Bool, driftPermille: Int) {
         (self.areMostRight, permille) = (areMostRight, driftPermille)
@@ -56,7 +58,8 @@ struct TimeChecker {
         guard last != nil, !interval.isStart else {
             errorMax = 1_000 * stamp.error
             let dateError = previous.dateError + gain
-            let lossMax = margin + (interval.handovers > 1 ? elapsed / 8 : 0)
+            let delay = pauses.filter { $0.upperBound >= previous.trueTime }.map(\.count).max()
+            let lossMax = margin + (interval.handovers > 1 ? elapsed / 8 : 0) + (delay ?? 0)
             if dateError < interval.clockErrors.lowerBound - lossMax, !interval.hadEmergency {
                 return "the time starts \(-dateError) ms behind"
             }
