@@ -21,11 +21,12 @@ extension RaftNode {
         effects.accepted.append(Accepted(token: token, position: entry.position))
     }
 
-    /// For how many more bytes of entries enough followers have memory to commit them.
+    /// For how many more bytes of entries enough followers have memory to commit them. One that
+    /// lacks committed entries needs its room for those.
     package var followersRoom: Int {
         guard role == .leader else { return .max }
-        let ends = leaderState.progress.lazy.map { [id] in
-            $0.id == id || $0.isActive || $0.wasActive ? $0.roomEnd : 0
+        let ends = leaderState.progress.lazy.map { [id, commit] in
+            $0.id == id || $0.isRecentlyActive && $0.match >= commit ? $0.roomEnd : 0
         }
         return (quorum.reached(by: ends) ?? .max) - leaderState.proposedBytes
     }

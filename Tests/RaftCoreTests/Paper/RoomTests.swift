@@ -10,20 +10,34 @@ struct RoomTests {
         var cluster = Cluster(size: 3)
         cluster.campaign(NodeID(1))
         #expect(cluster[1].followersRoom == .max)
-        func report(_ room: Int, from id: UInt64) {
-            let response = HeartbeatResponse(round: .none, logRoom: room)
-            let body = Message.Body.heartbeatResponse(response)
-            cluster.step(NodeID(1), .received(message(from: id, to: 1, term: 1, body)))
-        }
-        report(1_000, from: 2)
-        report(400, from: 3)
+        cluster.report(1_000, from: 2)
+        cluster.report(400, from: 3)
         #expect(cluster[1].followersRoom == 1_000)
         for _ in 0..<20 {
             cluster.tick(NodeID(1))
-            report(400, from: 3)
+            cluster.report(400, from: 3)
         }
         #expect(cluster[1].followersRoom == 400)
         cluster.propose(7, at: NodeID(1))
         #expect(cluster[1].followersRoom < 400)
+    }
+
+    @Test("a follower that lacks committed entries has no room for new ones")
+    func behind() {
+        var cluster = Cluster(size: 3)
+        cluster.campaign(NodeID(1))
+        cluster.isolate(NodeID(2))
+        cluster.propose(7, at: NodeID(1))
+        cluster.settle()
+        cluster.report(1_000, from: 2)
+        cluster.report(400, from: 3)
+        #expect(cluster[1].followersRoom == 400)
+    }
+}
+
+extension Cluster {
+    fileprivate mutating func report(_ room: Int, from id: UInt64) {
+        let body = Message.Body.heartbeatResponse(HeartbeatResponse(round: .none, logRoom: room))
+        step(NodeID(1), .received(message(from: id, to: 1, term: 1, body)))
     }
 }

@@ -24,9 +24,8 @@ struct LogBudget: Sendable {
             heldBack = Self.whole / 4
         } else if new > unwritten {
             let free = (bytes - backlog) * 1_000 / (bytes / 1_000)
-            // After a late start, holding back all that is free would stop the writers at once.
-            let isLate = bytes - reserve > bytes / 4
-            heldBack = max(0, min(Self.whole / 2, isLate ? free / 3 * 2 : free))
+            // Holding back all that is free would stop the writers at once.
+            heldBack = max(0, min(Self.whole / 2, free / 3 * 2))
         } else {
             heldBack = heldBack * new / unwritten
         }
