@@ -1,5 +1,6 @@
 """What the tool does if an option is left out, and how it sets machines up."""
 import json
+import os
 import pathlib
 import signal
 from typing import Any
@@ -112,9 +113,13 @@ def invitations(folder: pathlib.Path, _: bool) -> None:
             cluster.run(f"holdfast invite node > before && holdfast keys {step} && holdfast invite node > after")
             if following == "done":
                 files = cluster.run("find m -type f | sort | xargs md5sum")
+                # A running node would write its identity again.
+                cluster.processes["n2"].send_signal(signal.SIGSTOP)
+                os.waitpid(cluster.processes["n2"].pid, os.WUNTRACED)
                 (folder / "n2/identity").rename(folder / "identity")
                 cluster.refuses(join("n2", "after"), 73, "--replace n2")
                 (folder / "identity").rename(folder / "n2/identity")
+                cluster.processes["n2"].send_signal(signal.SIGCONT)
                 expect(cluster.run("find m -type f | sort | xargs md5sum") == files, "a refusal has left the removed key")
             for name in "n1", "n2", "n3", "n5":
                 cluster.run(join(name, "after"))

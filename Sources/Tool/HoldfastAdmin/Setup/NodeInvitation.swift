@@ -119,11 +119,9 @@ package struct NodeInvitation {
                 : hasNamesake
                     ? "members replace --node \(name) --by \(name)" : "members add --node \(name)"
         }
-        // A cluster has no leader before it has met all its nodes.
-        guard
-            access(data + "/identity", F_OK) == 0
-                || view.leaderless.count == configuration.groupCount
-        else {
+        // A cluster holds no election before it has met all its nodes.
+        let hasRun = view.reports.values.joined().contains { $0.term > 0 }
+        guard access(data + "/identity", F_OK) == 0 || !hasRun else {
             throw .refused(
                 "\(node.name) has run before, but \(data) is empty. Mount its disk; if that is "
                     + "lost, use 'holdfast invite node --replace \(name)'"
@@ -131,7 +129,6 @@ package struct NodeInvitation {
         }
         return nil
     }
-
 }
 
 extension ClusterConfiguration {
