@@ -34,7 +34,8 @@ final class ClockCluster: BareCluster {
     private var checked = LogPosition.origin
     private var logged = MachineTime.zero
     /// The terms whose leaders could not have learned the time.
-    private var startTerms: [Term] = []
+    private var starts: [(term: Term, leader: NodeID)] = []
+    private var pauses: [(node: NodeID, time: Range<Int>)] = []
     private var ledTerms: [Term] = []
 
     init(seed: UInt64, trace: ((String) -> Void)? = nil) {
@@ -112,7 +113,7 @@ final class ClockCluster: BareCluster {
         case 8 where pause(of: id) == 0:
             log("\(id.rawValue) is paused for \(duration) ms")
             pausedUntil[id] = now + duration
-            checker.pauses.append(now..<now + duration)
+            pauses.append((id, now..<now + duration))
             checker.recordSilence(of: duration)
             // The clocks of a virtual machine may stop with it.
             guard wrong.contains(id), random.chance(permille: 500) else { return }
@@ -224,7 +225,7 @@ final class ClockCluster: BareCluster {
         counts[isStart ? .clockStarts : .clockHandovers] += 1
         log("\(id.rawValue) leads term \(term.rawValue)")
         ledTerms.append(term)
-        if isStart { startTerms.append(term) }
+        if isStart { starts.append((term, id)) }
     }
 
     /// Called after each turn.
@@ -258,12 +259,15 @@ final class ClockCluster: BareCluster {
         let ranges = clockErrors.filter { $0.time >= since - 61_000 }.map(\.range)
         let (lowest, highest) = (ranges.map(\.lowerBound).min(), ranges.map(\.upperBound).max())
         func isNew(_ term: Term) -> Bool { term > checked.term && term <= position.term }
-        let isStart = startTerms.contains(where: isNew)
+        let starters = starts.filter { isNew($0.term) }.map(\.leader)
+        let isStart = !starters.isEmpty
+        let paused = pauses.filter { starters.contains($0.node) && $0.time.upperBound >= since }
         let interval = TimeChecker.Interval(
             isStart: isStart,
             handovers: ledTerms.count(where: isNew),
             // The next reports of the clocks end it. Every start follows one.
             hadEmergency: isStart ? checker.stopped > 0 : lastEmergency + 2_000 >= since,
+            startersPause: paused.map(\.time.count).max() ?? 0,
             clockErrors: (lowest ?? 0)...(highest ?? 0)
         )
         log("the entry of \(time) ms is \(stamp.error) ms ahead, and its date \(stamp.dateError)")

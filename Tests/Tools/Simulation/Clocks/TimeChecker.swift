@@ -24,6 +24,8 @@ struct TimeChecker {
         var isStart: Bool
         var handovers: Int
         var hadEmergency: Bool
+        /// The longest pause of a leader that has started the time. Its reports may be so old.
+        var startersPause = 0
         /// From the error of the earliest clock to that of most.
         var clockErrors: ClosedRange<Int>
     }
@@ -40,8 +42,6 @@ struct TimeChecker {
     /// For how long clocks have stood still since the last entry.
     var stopped = 0
     private var lost = 0
-    /// The true times in which a node was paused. It then reads reports that are up to so old.
-    var pauses: [Range<Int>] = []
 
     init(areMostRight: Bool, driftPermille: Int) {
         (self.areMostRight, permille) = (areMostRight, driftPermille)
@@ -58,8 +58,7 @@ struct TimeChecker {
         guard last != nil, !interval.isStart else {
             errorMax = 1_000 * stamp.error
             let dateError = previous.dateError + gain
-            let delay = pauses.filter { $0.upperBound >= previous.trueTime }.map(\.count).max()
-            let lossMax = margin + (interval.handovers > 1 ? elapsed / 8 : 0) + (delay ?? 0)
+            let lossMax = margin + (interval.handovers > 1 ? elapsed / 8 : 0) + interval.startersPause
             if dateError < interval.clockErrors.lowerBound - lossMax, !interval.hadEmergency {
                 return "the time starts \(-dateError) ms behind"
             }
