@@ -52,6 +52,7 @@ struct UserWatch {
     /// Waits until the entry is applied here. Returns `false` if the task is cancelled.
     private func waitUntilApplied(_ index: UInt64) async -> Bool {
         while context.board.snapshot()[0].applied.rawValue < index {
+            // The board announces no changes.
             guard (try? await Task.sleep(for: Self.interval)) != nil else { return false }
         }
         return !Task.isCancelled

@@ -242,12 +242,7 @@ package final class AuditTrail: AuditLog {
     /// Appends a batch durably. Returns `false` if a rotation during the write may have lost it.
     private func append(_ lines: [UInt8]) throws -> Bool {
         let code = writeAll(lines[...], to: file)
-        guard code == 0 else {
-            throw LogStoreError.io(
-                call: "write of \(path)",
-                reason: String(cString: strerror(code))
-            )
-        }
+        guard code == 0 else { throw LogStoreError.systemError("write of \(path)", code: code) }
         // These checks precede the slow sync: a rotation that begins after them has the batch.
         if recentCopy?.isRecent == false { recentCopy = nil }
         recentCopy = AuditCopy.find(of: file, at: path) ?? recentCopy

@@ -306,6 +306,7 @@ package final class BackupFollower: Sendable {
                 for node in known.nodes where (try? await known.identify(node)) != nil {
                     throw Change.cluster
                 }
+                // Nothing announces its start.
                 try await Task.sleep(for: .seconds(2))
                 continue
             }
