@@ -134,8 +134,8 @@ class Application:
         return text.replace(str(ADDRESS), str(address))
 
 
-DJANGO = {r"\?socket_timeout=65": ""}
 SENTINEL = {"strict_sessions": "django.contrib.sessions.backends.cache"}
+DJANGO = SENTINEL | {r"\?socket_timeout=65": ""}
 PHPREDIS = {"set_error_handler.*": ""}
 GO_REDIS = {r"[?&]max_retries=\S+": ""}
 APPLICATIONS = {

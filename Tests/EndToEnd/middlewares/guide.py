@@ -26,7 +26,7 @@ def code(heading: str, name: str = "guides/middlewares") -> str:
 
 def save_session_engine(folder: pathlib.Path) -> None:
     """Saves the module that Django's settings name."""
-    (folder / "strict_sessions.py").write_text(code("The session engine", "reference/sentinel"))
+    (folder / "strict_sessions.py").write_text(code("The session engine"))
 
 
 def rule(heading: str) -> list[str]:

@@ -214,15 +214,14 @@ class Run:
                     self.start_and_check(name, store, stack, cluster, is_stock=True)
             self.race(cluster, store, self.prepare_races(cluster, store, names), kills_leader)
 
-    def outage(self, cluster: stores.Cluster, names: list[str], down: list[str]) -> None:
-        title = f"without {', '.join(down)}"
+    def outage(self, names: list[str], title: str, fault: contextlib.AbstractContextManager[None]) -> None:
         say(f"  {title}")
         outages = {}
         for name in self.passing(names):
             with self.step("before the outage", name):
                 outages[name] = Outage(new_user(name, "erin"), new_user(name, "frank"))
         requests = [request for each in outages.values() for request in (each.view, each.log_out)]
-        with concurrent.futures.ThreadPoolExecutor(3 * BATCH) as pool, cluster.without(down):
+        with concurrent.futures.ThreadPoolExecutor(3 * BATCH) as pool, fault:
             checks = {name: pool.submit(outage.reader.check_without_majority) for name, outage in outages.items()}
             sent = [pool.submit(request) for request in requests]
             concurrent.futures.wait([*sent, *checks.values()], OUTAGE_SECONDS)
@@ -274,8 +273,9 @@ class Run:
                 nodes, sick = ([cluster.master()], []) if self.options.short else ([*stores.NODES], [*stores.NODES])
                 self.load("crashes", names, functools.partial(crash, cluster, nodes, sick))
             if "race" in self.options.phases and not self.options.short:
-                self.outage(cluster, names, down=["n1", "n2"])
-                self.outage(cluster, names, down=[*stores.NODES])
+                self.outage(names, "without two nodes", cluster.without(["n1", "n2"]))
+                self.outage(names, "without all nodes", cluster.without([*stores.NODES]))
+                self.outage(names, "without the proxy", cluster.without_proxy())
             with self.step("the doctor", *self.passing(names)):
                 self.check_doctor(cluster, names)
 

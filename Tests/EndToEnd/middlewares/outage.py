@@ -1,4 +1,4 @@
-"""Lets one user view a page, and another log out, while a majority of the nodes is down."""
+"""Lets one user view a page, and another log out, while the proxy or a majority of the nodes is down."""
 import contextlib
 import copy
 

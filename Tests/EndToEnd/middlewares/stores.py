@@ -93,10 +93,21 @@ class Cluster(Nodes):
         (self.work / "password").touch(0o600)
         (self.work / "password").write_text(self.password)
         (self.work / "ca.pem").write_text(self.tool("certs ca"))
-        options = f"--node 127.0.0.1:{self.cluster_ports['n1']} --ca ca.pem --user web --password-file password --share-login"
-        with running(self.work, ADDRESS, self.binaries / "holdfast", "proxy", "--listen", ADDRESS, *options.split()):
+        with contextlib.ExitStack() as self.front:
+            self.start_proxy()
             self.address = ADDRESS
             yield
+
+    def start_proxy(self) -> None:
+        options = f"--node 127.0.0.1:{self.cluster_ports['n1']} --ca ca.pem --user web --password-file password --share-login"
+        command = [self.binaries / "holdfast", "proxy", "--listen", ADDRESS, *options.split()]
+        self.front.enter_context(running(self.work, ADDRESS, *command))
+
+    @contextlib.contextmanager
+    def without_proxy(self) -> Iterator[None]:
+        self.front.close()
+        yield
+        self.start_proxy()
 
     def spawn(self, name: str, *program: object, **options: Any) -> None:
         """Gives each node a group of its own, by which `cut_off` finds its packets."""
