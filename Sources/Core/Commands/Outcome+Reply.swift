@@ -72,7 +72,7 @@ extension Refusal {
         case .requestReused:
             .error("ERR this REQ number was used for another kind of request; use a new number")
         case .zeroLifetime: .error("ERR TTL must be above 0")
-        case .unknownPolicy: .error("ERR no such policy; 'holdfast policy list' shows them")
+        case .unknownPolicy: .error("ERR no such policy; 'holdfast policy set' creates one")
         case .tooManyUsers:
             .error("LIMIT there are already \(Limits.users) users; remove one first")
         case .tooManyPasswords:

@@ -71,7 +71,8 @@ package enum ListenAddress: Sendable, CustomStringConvertible {
                 default: code.map { String(cString: strerror($0)) } ?? "\(error)"
                 }
             let advice =
-                code == EADDRINUSE ? "; stop the Redis or proxy there, or choose another" : ""
+                code == EADDRINUSE
+                ? "; choose another with --listen. If a Redis there must stay, add --others" : ""
             throw .unavailable("cannot listen on \(self): \(reason)\(advice)")
         }
     }

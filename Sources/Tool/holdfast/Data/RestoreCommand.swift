@@ -194,7 +194,10 @@ extension Restore.Summary {
             "database 0 is \(firstDatabase), as in the backup",
         ]
         if !ending.endsAll, !ending.keepsOthers {
-            lines.append("if that cluster has served clients since, restore again with --end-all")
+            lines.append(
+                "the backup lost contact then. If the nodes served clients later, their logouts "
+                    + "are undone: restore again with --end-all"
+            )
         }
         guard ending.endsAll || ending.list != nil else { return lines + [stateLine] }
         lines.append(
