@@ -58,7 +58,8 @@ struct TimeChecker {
         guard last != nil, !interval.isStart else {
             errorMax = 1_000 * stamp.error
             let dateError = previous.dateError + gain
-            let lossMax = margin + (interval.handovers > 1 ? elapsed / 8 : 0) + interval.startersPause
+            let lossMax =
+                margin + (interval.handovers > 1 ? elapsed / 8 : 0) + interval.startersPause
             if dateError < interval.clockErrors.lowerBound - lossMax, !interval.hadEmergency {
                 return "the time starts \(-dateError) ms behind"
             }
