@@ -3,6 +3,7 @@
 //
 //     always                    never faster than the hosts' clocks run, however they are set
 //     outside an emergency      at least 7/8 of the real speed, and all of it under one leader
+//     at a handover within one  may regain two seconds by which its dates are behind
 //     after all lost the time   it steps to a date between the earliest clock and that of most
 //
 // An "emergency" is a time in which the nodes that agree are no majority. If the leader's clocks
@@ -71,6 +72,11 @@ struct TimeChecker {
         if !interval.hadEmergency, -gain > lossMax { return "the time loses \(-gain) ms" }
         // A new leader allows a tenth of a second for the delays of messages.
         errorMax += elapsed * permille + interval.handovers * 100_000
+        if interval.hadEmergency, interval.handovers > 0 {
+            // If no voter knows the time exactly, it follows the hosts, whose clocks count as
+            // agreeing within the tolerance. That makes up for what an earlier outage has lost.
+            errorMax += 1_000 * min(max(0, -previous.dateError), Int(HostClocks.tolerance))
+        }
         let early = stamp.error - errorMax / 1_000
         errorMax = min(errorMax, 1_000 * stamp.error)
         return areMostRight && early > Self.slack + lost ? "timeouts end \(early) ms early" : nil
