@@ -199,6 +199,8 @@ class Nodes:
             for name in names:
                 self.send_signal(name, signal.SIGSTOP)
                 stack.callback(self.send_signal, name, signal.SIGCONT)
+                # Its threads run on until one of them has taken the signal.
+                os.waitid(os.P_PID, self.children[name].pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
             yield
 
     def stop(self) -> None:
