@@ -19,7 +19,8 @@ extension Reactor: GroupOwner {
             node.snapshots.read(fetch, of: group.id, for: self)
         }
         for chunk in group.effects.chunks {
-            node.snapshots.store(chunk, of: group.id, replacing: group.counted.data, for: self)
+            let bytes = group.counted.data + group.counted.freeable
+            node.snapshots.store(chunk, of: group.id, replacing: bytes, for: self)
         }
     }
 

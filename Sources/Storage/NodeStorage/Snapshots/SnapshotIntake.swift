@@ -10,6 +10,7 @@
 //
 //     failure                                            reaction
 //     invalid bytes                                      request it again at once
+//     the group cannot give up its large state           the same, if it is still needed
 //     full disk, I/O error, missing key                  request it again after a pause
 //     the directory cannot be synced                     the node exits
 //     the snapshot needs a newer release than this one   the node exits
@@ -87,17 +88,21 @@ struct SnapshotIntake {
     mutating func finish(
         _ last: SnapshotChunk,
         of group: GroupID,
-        freesOldState: Bool,
+        freeing freeOldState: (() -> Bool)?,
         for reactor: any GroupOwner
     ) {
         guard let receiver = transfers[group]?.receiver else { return }
         let machine: StateMachine
         var hasFreed = false
         do throws(LogStoreError) {
-            if freesOldState {
+            if let freeOldState {
                 try receiver.verify { _ in }
                 try receiver.sync()
-                hasFreed = reactor.freeState(of: group, for: last.mark)
+                hasFreed = freeOldState()
+                guard hasFreed else {
+                    transfers[group] = nil
+                    return reactor.notify(group) { $0.snapshotDamaged(last.mark.position) }
+                }
             }
             machine = try StateMachine.load(from: receiver.verify, invalid: receiver.invalid)
             try receiver.commit(level: machine.level)

@@ -480,9 +480,13 @@ package final class SnapshotThread: @unchecked Sendable {
             // The snapshot's key must remain available until the whole file has been read.
             if intake.keys != previousKeys { publishKeysInUse() }
             guard isComplete else { return }
-            // An own snapshot of the old state would keep it in memory.
-            if isLarge, dropWrites(of: group) { reactor.snapshotAbandoned(of: group) }
-            intake.finish(chunk, of: group, freesOldState: isLarge, for: reactor)
+            let freeOldState = {
+                guard reactor.freeState(of: group, for: chunk.mark) else { return false }
+                // An own snapshot would keep that state in memory. Until now, one could begin.
+                if self.dropWrites(of: group) { reactor.snapshotAbandoned(of: group) }
+                return true
+            }
+            intake.finish(chunk, of: group, freeing: isLarge ? freeOldState : nil, for: reactor)
             // Notes the new file. The next sweep asks for the snapshots that are missing.
             _ = upkeep.check()
             // The sender may use other keys, or none.
