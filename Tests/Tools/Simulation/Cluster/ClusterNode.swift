@@ -133,6 +133,10 @@ final class ClusterNode: SimulatedReactor {
             neighbors.update(core, at: cluster.now, on: id, isFull: cluster.hasFaults)
         }
         core.tick(space: lacks(.disk) ? .low : .ample)
+        // Peers report their clocks every second. A long pause discards the earlier reports.
+        for peer in core.peers where view.ticks.isMultiple(of: 20) {
+            core.receive(timeOfDay, from: peer.id, at: now)
+        }
     }
 
     func transferGroups(to peer: NodeID) {
