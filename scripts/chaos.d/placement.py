@@ -1,5 +1,4 @@
 """Moves the groups of a cluster with `replicas`, while a scenario injects other faults."""
-import binascii
 import contextlib
 import json
 import subprocess
@@ -82,12 +81,11 @@ class Placement(Part):
     def wait_until_served(self, node: Node, groups: Iterable[int]) -> None:
         """Waits until a node answers a read of each of these groups."""
         count = len(node.groups())
-        subjects = {binascii.crc_hqx(b"%d" % number, 0) % SLOTS * count // SLOTS: number for number in range(100)}
 
         def is_served() -> bool:
             try:
                 for group in groups:
-                    node.ask("SESSION", "LIST", subjects[group])
+                    node.ask("SESSION", "EVENTS", "*", "COUNT", 1, "SLOT", group * SLOTS // count + 1)
             except OSError:
                 return False
             return True
