@@ -15,6 +15,8 @@ GROWTH_MAX = 64 << 20
 GETS_PER_BATCH = 100
 # The replies to so many batches exceed the buffers of the node and the kernel.
 BATCHES = 30
+# A node takes 64 MiB of requests from a client that does not read, and then closes it. These have 2 MiB, and their replies 350.
+BATCHES_MAX = 900
 # A node runs 128 writes of a connection at a time, so only larger values add load. With the largest, 60 connections
 # have 960 MiB in progress, of which a group accepts 64 MiB however fast the machine is.
 FLOOD_BYTES_FIRST = 1 << 10
@@ -41,6 +43,8 @@ class Pipeline:
     def send(self):
         """Sends more requests, if the node accepts them."""
         if not self.unsent:
+            if self.batches >= BATCHES_MAX:
+                return
             gets = Connection.encode(("GET", "unread")) * GETS_PER_BATCH
             self.unsent = b"".join(gets + Connection.encode(("ECHO", self.batches + n)) for n in range(BATCHES))
             self.batches += BATCHES
@@ -104,7 +108,7 @@ class Load(Part):
         )
 
     def send_without_reading(self, seconds):
-        """Sends deep pipelines to all members. Each node must stop reading, bound its memory, and keep the replies."""
+        """Sends deep pipelines to all members. Each node must stop running them, bound its memory, and keep the replies."""
         cluster = self.cluster
         cluster.wait(self.store_value, "no value can be stored")
         before = {node: node.memory("VmRSS") for node in cluster.members}
@@ -120,10 +124,10 @@ class Load(Part):
         with contextlib.ExitStack() as stack:
             nodes = cluster.members * PIPELINES_PER_NODE
             pipelines = [stack.enter_context(contextlib.closing(Pipeline(node))) for node in nodes]
-            cluster.wait(are_blocked, "a node still reads from a client that does not read")
+            cluster.wait(are_blocked, "the pipelines are still being sent")
             growth = max(node.memory("VmRSS") - size for node, size in before.items())
             depth = min(each.batches - BATCHES for each in pipelines) * GETS_PER_BATCH
-            cluster.note(f"unread replies: blocked after {depth} requests or more, {growth >> 20} MiB more memory")
+            cluster.note(f"unread replies: of {depth} requests or more, {growth >> 20} MiB more memory")
             # One client of each node reads in the end; the others disconnect with their replies unread.
             for pipeline in pipelines[:len(cluster.members)]:
                 pipeline.check_replies()

@@ -1,4 +1,4 @@
-"""Clients send deep pipelines and do not read: the nodes stop reading from them, and serve the other clients."""
+"""Clients send deep pipelines and do not read: the nodes stop running their requests, and serve the other clients."""
 
 
 def run(cluster):
