@@ -127,7 +127,7 @@ class Load(Part):
             cluster.wait(are_blocked, "the pipelines are still being sent")
             growth = max(node.memory("VmRSS") - size for node, size in before.items())
             depth = min(each.batches - BATCHES for each in pipelines) * GETS_PER_BATCH
-            cluster.note(f"unread replies: of {depth} requests or more, {growth >> 20} MiB more memory")
+            cluster.note(f"unread replies: each client sent {depth} requests or more, {growth >> 20} MiB more memory")
             # One client of each node reads in the end; the others disconnect with their replies unread.
             for pipeline in pipelines[:len(cluster.members)]:
                 pipeline.check_replies()
