@@ -58,6 +58,25 @@ struct DiskFaultTests {
         }
     }
 
+    @Test("a failed sync of the directory ends the node, also while it restores a deleted file")
+    func directorySync() async throws {
+        try await TestCluster.with(nodeCount: 1, groupCount: 1) { cluster in
+            try cluster.crash("n1")
+            let (data, armed) = (cluster.data("n1"), cluster.directory + "/armed")
+            let environment = DiskFault(kind: .error, at: 1, file: data, call: "fsync").environment(
+                directory: data,
+                armed: armed,
+                report: cluster.directory + "/report"
+            )
+            try cluster.start("n1", environment: environment)
+            try await cluster.waitUntilReady()
+            #expect(FileManager.default.createFile(atPath: armed, contents: nil))
+            try FileManager.default.removeItem(atPath: data + "/identity")
+            try await cluster.wait { try cluster.ended("n1") == 74 }
+            #expect(try cluster.words("n1").contains("fsync of \(data) failed"))
+        }
+    }
+
     @Test("if a disk hangs, other nodes lead, and the node reports that and finally stops")
     func hang() async throws {
         let settings = ["timing: {disk-stall: 500ms, disk-stop: 4s}"]

@@ -13,16 +13,18 @@ struct StruckCall {
     /// Whether the call failed with ENOSPC.
     var isDiskFull: Bool
 
-    /// Whether the node must end when this call fails. A snapshot can be created later, a node can
-    /// do without its ballast, and a stop after its checkpoint may leave the write-ahead log
-    /// behind. SQLite ignores a failed sync of the directory, which it does by fdatasync; the
-    /// node's own fsync of it comes later. If the disk is too full to record a new cluster level,
-    /// the next snapshot records it, and the next start its limit of memory. The log and the record
-    /// of what is durable are necessary.
+    /// Whether the node must end when this call fails. A snapshot and the peers' progress can be
+    /// stored later, a node can do without its ballast, and a stop after its checkpoint may leave
+    /// the write-ahead log behind. SQLite ignores a failed sync of the directory, which it does by
+    /// fdatasync; the node's own fsync of it comes later. If the disk is too full to record a new
+    /// cluster level, the next snapshot records it, and the next start its limit of memory. The log
+    /// and the record of what is durable are necessary.
     var isFatal: Bool {
         let isLeftBehind = call == "unlink" && path == "/log.db-wal"
         let isLookedAtAgain = call == "fdatasync" && path.isEmpty
-        let isNeeded = !path.hasPrefix("/snapshots/") && !["/ballast", "/applying"].contains(path)
+        let isNeeded =
+            !path.hasPrefix("/snapshots/")
+            && !["/ballast", "/applying", "/progress.new"].contains(path)
         let isRecordedLater = isDiskFull && ["/identity.new", "/max-memory.new"].contains(path)
         return isNeeded && !isLeftBehind && !isLookedAtAgain && !isRecordedLater
     }

@@ -48,6 +48,7 @@ package struct HoldfastNode: Service {
         manager: ServiceManager,
         logger: Logger
     ) async throws(FatalReason) -> HoldfastNode {
+        FailedSync.makeFatal()
         let configuration = try options.load()
         LogOutput.level = options.level(in: configuration)
         let localNode = try options.localNode(in: configuration, logger)

@@ -226,7 +226,8 @@ struct DataDirectory {
         guard directory >= 0 else { throw .systemError("open of \(path)") }
         defer { Glibc.close(directory) }
         guard fsync(directory) == 0 else {
-            throw .namesNotDurable(directory: path, reason: String(cString: strerror(errno)))
+            let reason = String(cString: strerror(errno))
+            throw FailedSync.report(.namesNotDurable(directory: path, reason: reason))
         }
     }
 }

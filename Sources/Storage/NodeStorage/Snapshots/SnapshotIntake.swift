@@ -99,10 +99,7 @@ struct SnapshotIntake {
                 try receiver.verify { _ in }
                 try receiver.sync()
                 hasFreed = freeOldState()
-                guard hasFreed else {
-                    transfers[group] = nil
-                    return reactor.notify(group) { $0.snapshotDamaged(last.mark.position) }
-                }
+                guard hasFreed else { return restart(group) }
             }
             machine = try StateMachine.load(from: receiver.verify, invalid: receiver.invalid)
             try receiver.commit(level: machine.level)
@@ -128,11 +125,15 @@ struct SnapshotIntake {
     mutating func abandonStalled(at now: Instant) {
         for (group, transfer) in transfers
         where transfer.receivedAt.advanced(by: Limits.snapshotReceivingTimeout) <= now {
-            transfers[group] = nil
-            // If the leader continues after all, it has to start again.
-            let position = transfer.receiver.mark.position
-            transfer.reactor.notify(group) { $0.snapshotDamaged(position) }
+            restart(group)
         }
+    }
+
+    /// Ends a transfer whose bytes are not at fault. If the leader continues, it starts again.
+    private mutating func restart(_ group: GroupID) {
+        guard let transfer = transfers.removeValue(forKey: group) else { return }
+        let position = transfer.receiver.mark.position
+        transfer.reactor.notify(group) { $0.snapshotDamaged(position) }
     }
 
     private mutating func abandon(
@@ -144,7 +145,6 @@ struct SnapshotIntake {
         transfers[group] = nil
         var metadata: Logger.Metadata = ["group": "\(group.rawValue)"]
         switch error {
-        case .namesNotDurable: fatal(FatalReason(error))
         case .noSpace(let call):
             abandon(chunk, .io(call: call, reason: "the disk is full"), group, reactor)
         case .io(let call, let reason):

@@ -62,17 +62,11 @@ package final class SnapshotThread: @unchecked Sendable {
     package let isHurried = Atomic(false)
 
     private var activeWrite: ActiveWrite?
-    private var resealing: SnapshotResealing?
+    private var resealer: Resealer
     private var sender: SnapshotSender
     private var backups = BackupReaders()
     private var intake: SnapshotIntake
     private var upkeep: FileUpkeep
-    /// Whether the next `sweep` must look for files to reseal and report the keys in use again.
-    private var mayNeedResealing = true
-    /// Files whose resealing has failed since the last `sweep`; skipped until the next one.
-    private var failedFiles: Set<String> = []
-    /// Files whose failure was logged.
-    private var loggedFiles: Set<String> = []
 
     package init(files: SnapshotFiles, space: DiskSpace, keys: NodeKeys, logger: Logger) {
         self.files = files
@@ -81,6 +75,7 @@ package final class SnapshotThread: @unchecked Sendable {
         self.logger = logger
         sender = SnapshotSender(files: files, faults: space.faults, logger: logger)
         upkeep = FileUpkeep(files: files, space: space, logger: logger)
+        resealer = Resealer(files: files, space: space, logger: logger)
         intake = SnapshotIntake(files: files, space: space, logger: logger)
         pool = NIOThreadPool(numberOfThreads: 1)
         pool.start()
@@ -177,7 +172,7 @@ package final class SnapshotThread: @unchecked Sendable {
         perform {
             // Neither may store a file of this group later. The next sweep resumes the resealing.
             if self.activeWrite?.job.group == group { self.activeWrite = nil }
-            (self.resealing, self.mayNeedResealing) = (nil, true)
+            self.resealer.cancel()
             self.upkeep.forget(group)
             do throws(LogStoreError) {
                 try self.files.removeAll(of: group)
@@ -209,7 +204,7 @@ package final class SnapshotThread: @unchecked Sendable {
         }
         try await pool.runIfActive {
             self.activeWrite = nil
-            self.resealing = nil
+            self.resealer.cancel()
             self.sender.closeAll()
             self.backups = BackupReaders()
             self.intake.removeAll()
@@ -221,7 +216,7 @@ package final class SnapshotThread: @unchecked Sendable {
     private func work() {
         while true {
             let isWriting = activeWrite != nil
-            let isResealing = resealing != nil
+            let isResealing = resealer.current != nil
             let (jobs, next) = state.withLockedValue {
                 state -> ([@Sendable () -> Void], WriteJob?) in
                 defer { state.jobs = [] }
@@ -238,8 +233,8 @@ package final class SnapshotThread: @unchecked Sendable {
             } else if isWriting {
                 writeSmallSnapshot()
                 writeSection()
-            } else if isResealing {
-                resealSection()
+            } else if isResealing, resealer.step() {
+                resealNext()
             }
             guard state.withLockedValue({ $0.isRunning }) else { return }
         }
@@ -254,7 +249,7 @@ package final class SnapshotThread: @unchecked Sendable {
             let encoder = SnapshotEncoder(job.capture.machine)
             activeWrite = ActiveWrite(job: job, writer: writer, encoder: encoder)
         } catch {
-            abandonOrExit(job, error)
+            abandon(job, after: error)
         }
     }
 
@@ -293,10 +288,10 @@ package final class SnapshotThread: @unchecked Sendable {
             }
             try current.writer.finish(level: current.job.capture.machine.level)
         } catch {
-            return abandonOrExit(current.job, error)
+            return abandon(current.job, after: error)
         }
         // The snapshot may have been written with a key that was replaced meanwhile.
-        mayNeedResealing = true
+        resealer.mayHaveWork = true
         let (group, mark) = (current.job.group, current.job.capture.mark)
         upkeep.stored(mark.position.index, of: group)
         logger.debug(
@@ -311,18 +306,15 @@ package final class SnapshotThread: @unchecked Sendable {
     static let diskFull = "the disk is full; free some space"
 
     /// Abandons a snapshot after an error. The partial file is removed and the log keeps its
-    /// entries, so nothing is lost. If the disk has failed, the next commit detects it. The node
-    /// exits only if a directory entry may not be durable: a later snapshot could then wrongly
-    /// appear durable.
-    private func abandonOrExit(_ job: WriteJob, _ error: LogStoreError) {
-        if case .namesNotDurable = error { fatal(FatalReason(error)) }
+    /// entries, so nothing is lost. If the disk has failed, the next commit detects it.
+    private func abandon(_ job: WriteJob, after error: LogStoreError) {
         // A lack of space is reported as such, and another attempt would fill the disk again.
         if space.level == .ample { upkeep.failed(job.group) }
         abandon(job, "\(error)")
     }
 
     private func abandon(_ job: WriteJob, _ reason: String) {
-        mayNeedResealing = true
+        resealer.mayHaveWork = true
         logger.error(
             "cannot store a snapshot; the log grows until the next one is stored",
             metadata: ["group": "\(job.group.rawValue)", "reason": "\(reason)"]
@@ -344,9 +336,7 @@ package final class SnapshotThread: @unchecked Sendable {
             backups.closeStalled(at: now)
             intake.abandonStalled(at: now)
             if intake.keys != previousKeys { publishKeysInUse() }
-            // Files that failed may succeed by now.
-            failedFiles = []
-            if mayNeedResealing, resealing == nil { resealNext() }
+            if resealer.resume() { resealNext() }
         }
     }
 
@@ -390,57 +380,14 @@ package final class SnapshotThread: @unchecked Sendable {
     /// Starts resealing the files that do not use the active key.
     package func reseal() {
         perform {
-            self.mayNeedResealing = true
-            self.failedFiles = []
-            if self.resealing == nil { self.resealNext() }
+            self.resealer.mayHaveWork = true
+            if self.resealer.resume() { self.resealNext() }
         }
     }
 
-    /// Starts resealing the next file, if any. A failure leaves the file unchanged.
     private func resealNext() {
-        // Resealing needs space for a copy of the file.
-        if space.level == .ample {
-            do {
-                let next = try files.nextToReseal(skipping: failedFiles)
-                for failure in next.failures { resealFailed(failure) }
-                resealing = next.resealing
-                if resealing == nil, failedFiles.isEmpty {
-                    mayNeedResealing = false
-                    loggedFiles = []
-                }
-            } catch {
-                reportUnreadable(error)
-            }
-        }
+        do { try resealer.beginNext() } catch { reportUnreadable(error) }
         publishKeysInUse()
-    }
-
-    private func resealSection() {
-        guard let current = resealing else { return }
-        // The next sweep tries again.
-        guard space.level == .ample else {
-            resealing = nil
-            return
-        }
-        do {
-            guard try current.step() else { return }
-        } catch {
-            if case .namesNotDurable = error { fatal(FatalReason(error)) }
-            resealFailed((current.file, error))
-        }
-        resealing = nil
-        resealNext()
-    }
-
-    /// Records a failure, and logs it once per file.
-    private func resealFailed(_ failure: SnapshotFiles.Failure) {
-        failedFiles.insert(failure.file)
-        space.faults.record(.resealing)
-        guard loggedFiles.insert(failure.file).inserted else { return }
-        logger.error(
-            "cannot encrypt a snapshot with the new key; the node will try again",
-            metadata: ["file": "\(failure.file)", "reason": "\(failure.error)"]
-        )
     }
 
     /// Reports the keys of all snapshots, including those that are being written or received: they
@@ -449,7 +396,7 @@ package final class SnapshotThread: @unchecked Sendable {
         do {
             var inUse = try files.keysInUse()
             if let activeWrite { inUse.insert(activeWrite.writer.key) }
-            if let resealing { inUse.insert(resealing.key) }
+            if let resealing = resealer.current { inUse.insert(resealing.key) }
             inUse.formUnion(intake.keys)
             keys.record(snapshots: inUse)
         } catch {
@@ -490,7 +437,7 @@ package final class SnapshotThread: @unchecked Sendable {
             // Notes the new file. The next sweep asks for the snapshots that are missing.
             _ = upkeep.check()
             // The sender may use other keys, or none.
-            mayNeedResealing = true
+            resealer.mayHaveWork = true
             publishKeysInUse()
         }
     }
@@ -503,5 +450,4 @@ package final class SnapshotThread: @unchecked Sendable {
             return state.writes.contains { $0.group == group }
         }
     }
-
 }
