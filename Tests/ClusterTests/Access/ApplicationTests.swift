@@ -5,7 +5,7 @@ import Foundation
 import TestConditions
 import Testing
 
-@Suite("Applications of a cluster", .realTime, .serialized)
+@Suite("Applications of a cluster", .realTime)
 struct ApplicationTests {
     @Test("one fills its share, and the logins of others go on, also under new leaders")
     func quota() async throws {
