@@ -47,10 +47,15 @@ spec:
               trap exit TERM
               [ ! -e /etc/holdfast/restore ] || { echo "The nodes wait for restore.sh: nothing was applied."; exit; }
               {{- if eq $job "apply" }}
-              # 69: the cluster does not answer yet.
+              # 69: the cluster does not answer yet. 1 can be a conflict with the job for rollbacks,
+              # which starts too if the chart is rendered.
+              refusals=0
               until output=$(holdfast apply /etc/holdfast-settings/settings.yaml 2>&1); do
-                  [ $? = 69 ] || { printf '%s\n' "$output"; exit 1; }
-                  echo "waiting for the cluster"
+                  case $? in
+                      69) echo "waiting for the cluster" ;;
+                      1) printf '%s\n' "$output"; [ $((refusals += 1)) -lt 4 ] || exit 1 ;;
+                      *) printf '%s\n' "$output"; exit 1 ;;
+                  esac
                   sleep 3
               done
               printf '%s\n' "$output"
