@@ -225,5 +225,7 @@ def manifests(cluster: Installation) -> None:
     expect(cluster.get("configmap/holdfast-identity")["data"]["cluster-id"] == str(identity), "the cluster has another id")
     cluster.tool("upgrade finalize")
     cluster.back_up_and_log_out()
-    expect_helm(f"uninstall holdfast --wait --cascade foreground --timeout {REMOVAL_SECONDS}s")
-    expect(cluster.get("pvc/holdfast-backups") and not cluster.get(f"pod/{NODES[0]}"), "uninstall keeps a pod, or no backups")
+    # Helm's own --wait can return while the pods still run.
+    expect_helm("uninstall holdfast")
+    wait_for("the end of the pods", lambda: not any(cluster.get(f"pod/{name}") for name in NODES), REMOVAL_SECONDS)
+    expect(cluster.get("pvc/holdfast-backups"), "uninstall keeps no backups")
