@@ -125,7 +125,7 @@ let tests = """
     StateMachineTests: StateInvariants StateMachine TestConditions TestKit
     ReplicaTests: RaftInvariants Replica StateInvariants TestConditions TestKit
     RoutingTests: Routing TestKit
-    CommandsTests: Commands Scripting TestConditions
+    CommandsTests: CLua Commands Scripting TestConditions
     RequestsTests: Requests Simulation TestKit
     NodeCoreTests: NodeCore
     ProxyCoreTests: ProxyCore Simulation

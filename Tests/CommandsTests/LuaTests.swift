@@ -2,6 +2,7 @@
 // otherwise.
 
 import Bytes
+import CLua
 import Commands
 import HoldfastWire
 import Keyspace
@@ -149,6 +150,23 @@ struct LuaTests {
         let reply = try run(try script(source))
         #expect(reply.asError?.text.hasPrefix("ERR the script ran for more than") == true)
         #expect(try run(try script("return 1")) == .integer(1))
+    }
+
+    @Test("a script that is late only once succeeds, and writes once", .realTime)
+    mutating func stall() throws {
+        let program = try Program(
+            try script("return redis.call('INCR', 'k')"),
+            in: KeyScope(database: 3, isTogether: true, groupCount: 2)
+        )
+        var runs = 0
+        var sandbox = Sandbox(machine.keyspace, now: machine.time) { [limits] _ in
+            runs += 1
+            let end = script_processor_time() + UInt64(limits.milliseconds) * 2_000_000
+            while runs == 1, script_processor_time() < end {}
+            return nil
+        }
+        #expect(try program.run(in: &sandbox, reader, limits) == .integer(1))
+        #expect(runs == 2 && sandbox.effects.calls.count == 1)
     }
 
     @Test("deep nesting is an error", arguments: ["(", "{", "#", "2^", "do ", "function "])

@@ -14,8 +14,12 @@ extension Program {
     )
         throws(ErrorReply) -> RESPValue
     {
-        let run = Run(self, sandbox, reader, limits)
+        var run = Run(self, sandbox, reader, limits)
         defer { sandbox = run.sandbox }
+        do { return try run.all() } catch { guard error == limits.outOfTime else { throw error } }
+        // Processor time includes the kernel's work, such as freeing memory for a page, and can
+        // include a pause of a virtual machine. So one late run does not show a slow script.
+        run = Run(self, sandbox, reader, limits)
         return try run.all()
     }
 }

@@ -1,5 +1,5 @@
 // Refuses a script at once while it keeps meeting its limits. Otherwise an application with one
-// endless loop would spend 10 ms for each of its requests, and all other scripts would wait.
+// endless loop would spend 20 ms for each of its requests, and all other scripts would wait.
 
 import HoldfastWire
 import RaftCore
@@ -16,7 +16,7 @@ struct ScriptBrake {
 
     /// A script that is slow only for one user's keys succeeds in between, and is not refused.
     private static let stopsMin = 3
-    /// Then one run in this time is tried: 4 % of the time.
+    /// Then one run in this time is tried: 8 % of the time.
     private static let pauseMilliseconds: UInt64 = 250
 
     static let refusal = ErrorReply.notDone(
