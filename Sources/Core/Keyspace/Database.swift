@@ -18,6 +18,8 @@ package struct Database: Sendable {
     var markBytes = 0
     /// The sum of `Keyspace.memoryBytes(of:)` over `index`. Derived, like the index.
     var memoryBytes = 0
+    /// The keys in `index` that have a deadline. Also derived.
+    package var expiringCount = 0
 
     /// The number of databases that clients can select. The others are internal.
     package static let selectable = 16
@@ -70,6 +72,12 @@ extension Keyspace {
         databases[Int(ValueLayout.database(of: records.payload(key)))].memoryBytes += bytes
     }
 
+    /// Adds a whole key to its database's sums with `sign` 1, and takes it away with -1.
+    mutating func account(for key: RecordID, in database: UInt8, _ sign: Int) {
+        databases[Int(database)].memoryBytes += sign * memoryBytes(of: key)
+        if records.deadline(key) != nil { databases[Int(database)].expiringCount += sign }
+    }
+
     /// Returns the memory of each database, from all records.
     func recountedMemory() -> [Int] {
         var sums = [Int](repeating: 0, count: Database.count)
@@ -88,7 +96,7 @@ extension Keyspace {
         noteFlush(of: database)
         guard databases[Int(database)].index.count > 0 else { return }
         databases[Int(database)].index = HashIndex()
-        databases[Int(database)].memoryBytes = 0
+        (databases[Int(database)].memoryBytes, databases[Int(database)].expiringCount) = (0, 0)
         databases[Int(database)].flushedVersion = lastVersion
         if flushSweep == nil { flushSweep = FlushSweep() } else { flushSweep?.repeats = true }
     }

@@ -65,7 +65,9 @@ extension Keyspace {
         if kind == .member {
             list(member: record, hash: hash, in: ValueLayout.owner(of: payload))
         } else {
-            databases[Int(ValueLayout.database(of: payload))].index.insert(record, hash: hash)
+            let database = Int(ValueLayout.database(of: payload))
+            databases[database].index.insert(record, hash: hash)
+            if deadline != nil { databases[database].expiringCount += 1 }
             countIfMark(key(of: record))
         }
     }

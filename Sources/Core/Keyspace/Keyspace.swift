@@ -229,12 +229,12 @@ package struct Keyspace: Sendable {
         }
         let payload = payload(kind, entry.key, value)
         if let record = entry.record, records.kind(record).hasValue {
-            databases[Int(entry.key.database)].memoryBytes +=
-                payload.count - records.payload(record).count
             // The new value may make the key a session, or no longer one.
             let hasID = entry.key.name.withUnsafeBytes(SessionFormat.endsInID)
             if hasID { count(record, entry.key, by: -1) }
+            account(for: record, in: entry.key.database, -1)
             records.replace(record, with: payload, deadline: deadline)
+            account(for: record, in: entry.key.database, 1)
             if hasID { count(record, entry.key, by: 1) }
         } else {
             if let record = entry.record { remove(record) }
@@ -270,8 +270,11 @@ package struct Keyspace: Sendable {
         let deadline = deadline(after: expiry, of: record)
         if let deadline, deadline <= time { return delete(record) }
         changeCount &+= 1
+        let key = key(of: record)
+        account(for: record, in: key.database, -1)
         records.setDeadline(record, deadline)
-        notify(deadline == nil ? "persist" : "expire", key(of: record))
+        account(for: record, in: key.database, 1)
+        notify(deadline == nil ? "persist" : "expire", key)
     }
 
     /// Gives a key another name, and removes the other key that had it. The members stay in place.
@@ -305,7 +308,7 @@ package struct Keyspace: Sendable {
 
     private mutating func list(_ record: RecordID, as entry: Entry) {
         databases[Int(entry.key.database)].index.insert(record, hash: entry.hash)
-        grow(record, by: memoryBytes(of: record))
+        account(for: record, in: entry.key.database, 1)
         noteCreation(of: record, entry)
     }
 
@@ -313,7 +316,7 @@ package struct Keyspace: Sendable {
         let key = key(of: record)
         changeCount &+= 1
         databases[Int(key.database)].index.remove(record, hash: hash(key.name))
-        grow(record, by: -memoryBytes(of: record))
+        account(for: record, in: key.database, -1)
         noteRemoval(of: record, key)
     }
 

@@ -85,6 +85,21 @@ struct RedisSurfaceTests {
         }
     }
 
+    @Test("INFO counts the keys that have a timeout")
+    func expiringKeys() async throws {
+        try await TestCluster.with(nodeCount: 1) { cluster in
+            let client = try await connect(cluster, "n1", database: 1)
+            for key in ["a", "b", "c"] {
+                #expect(ask(client, "SET", key, "v", "EX", "900") == "+OK")
+            }
+            #expect(ask(client, "PERSIST", "a") == ":1")
+            try await cluster.wait {
+                client.send(command: ["INFO", "keyspace"])
+                return client.text()?.contains("db1:keys=3,expires=2,") == true
+            }
+        }
+    }
+
     @Test("thousands of subscriptions in one command are confirmed in order, and get messages")
     func manySubscriptions() async throws {
         try await TestCluster.with(nodeCount: 1) { cluster in

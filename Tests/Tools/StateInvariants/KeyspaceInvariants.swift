@@ -10,6 +10,7 @@ extension Keyspace {
         var violations = databases.flatMap { $0.index.checkInvariants() }
         // Each counts up for a record, and down for an entry of an index.
         var (keys, memberCount, memberBytes) = (0, 0, 0)
+        var expiring = databases.map { _ in 0 }
         for record in 0..<RecordID(records.slots) where !records.isFree(record) {
             let kind = records.kind(record)
             if kind.isCollection || kind == .remains {
@@ -32,6 +33,9 @@ extension Keyspace {
                 }
             } else if kind.isKey || kind == .member {
                 keys += kind.isKey ? 1 : 0
+                if kind.isKey, records.deadline(record) != nil {
+                    expiring[Int(key(of: record).database)] += 1
+                }
                 memberCount += kind.isKey ? 0 : 1
                 memberBytes += kind.isKey ? 0 : records.payload(record).count
                 if indexed(record) != record {
@@ -47,6 +51,9 @@ extension Keyspace {
         }
         if recountedMemory() != databases.map(\.memoryBytes) {
             violations.append("the memory of the databases does not add up")
+        }
+        if expiring != databases.map(\.expiringCount) {
+            violations.append("the keys with a deadline do not add up")
         }
         if recountedSessionKeys() != sessionKeys.rules.map(\.keyCount) {
             violations.append("the session keys do not add up")

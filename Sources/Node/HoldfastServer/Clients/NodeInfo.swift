@@ -94,7 +94,8 @@ struct NodeInfo {
             let led = node.board.snapshot().filter { $0.role == .leader }
             return (confinement?.databases ?? .all).numbers.compactMap { number in
                 let count = led.reduce(0) { $0 + $1.usage.databases[Int(number)].count }
-                return count == 0 ? nil : "db\(number):keys=\(count),expires=0,avg_ttl=0"
+                let expiring = led.reduce(0) { $0 + $1.expiringKeys[Int(number)] }
+                return count == 0 ? nil : "db\(number):keys=\(count),expires=\(expiring),avg_ttl=0"
             }
         case "Holdfast" where confinement != nil || isStranger:
             var shared = report.withoutClientAddresses

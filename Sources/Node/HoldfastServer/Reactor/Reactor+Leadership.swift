@@ -45,6 +45,7 @@ extension Reactor {
         if raft.isLeader { status.progress = raft.progress.map { MemberProgress($0, in: raft) } }
         status.level = group.replica.machine.level
         (status.values, status.usage) = (gauges.values, group.replica.machine.usage)
+        status.expiringKeys = group.replica.machine.keyspace.databases.map(\.expiringCount)
         status.lastBackup = group.replica.inspect { $0.machine.lastBackupDate }
         status.imports = status.usage.databases.indices.filter {
             group.replica.machine.keyspace.isImporting(UInt8($0))

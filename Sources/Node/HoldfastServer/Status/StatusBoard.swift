@@ -35,6 +35,7 @@ struct GroupStatus: Sendable {
     var values = 0
     /// By application and database.
     var usage = Usage.zero
+    var expiringKeys = [Int](repeating: 0, count: Database.selectable)
     /// See `StateMachine.lastBackupDate`.
     var lastBackup: UInt64 = 0
     /// See `NodeReport.imports`.
