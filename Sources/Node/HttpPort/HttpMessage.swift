@@ -70,12 +70,7 @@ struct HttpHeaders: Sendable {
         guard nameLengths & 1 &<< UInt64(name.utf8CodeUnitCount) != 0 else { return [] }
         var values: [ArraySlice<UInt8>] = []
         for index in fields.indices where fields[index].name.count == name.utf8CodeUnitCount {
-            guard fields[index].name.equals(ignoringCase: name) else { continue }
-            if values.isEmpty {
-                values = [fields[index].value]
-            } else {
-                values.append(fields[index].value)
-            }
+            if fields[index].name.equals(ignoringCase: name) { values.append(fields[index].value) }
         }
         return values
     }

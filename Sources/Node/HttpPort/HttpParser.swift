@@ -196,9 +196,7 @@ struct HttpParser {
     }
 
     private mutating func stageAfterFields() throws(Failure) -> Stage {
-        if let authority {
-            request.headers.prepend(ArraySlice("Host".utf8), authority)
-        }
+        if let authority { request.headers.prepend(ArraySlice("Host".utf8), authority) }
         let options = request.headers["Connection"]
         request.keepsAlive =
             !options.contains { $0.hasElement("close") }

@@ -53,9 +53,7 @@ extension Keyspace {
             let old = ImportReceipt(value(of: mark.record))
             var new = old?.written(isRenewal: isRenewal)
             if isRenewal { new?.moveEnd(from: oldEnd, to: end(of: key)) }
-            if mark.record == nil || new != old {
-                self.mark(key, with: new)
-            }
+            if mark.record == nil || new != old { self.mark(key, with: new) }
         }
     }
 

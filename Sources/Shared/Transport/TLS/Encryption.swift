@@ -331,9 +331,7 @@ extension Encryption {
     package static func authorityPEM(of configuration: ClusterConfiguration) throws(Failure)
         -> String
     {
-        guard let ring = try configuration.readKeys() else {
-            throw Self.noKeys
-        }
+        guard let ring = try configuration.readKeys() else { throw Self.noKeys }
         let authorities = try ring.authorities(of: configuration.authority)
         do {
             return try authorities.map { try $0.pem + "\n" }.joined()

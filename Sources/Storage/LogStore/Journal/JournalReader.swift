@@ -87,9 +87,7 @@ struct JournalReader {
             // If the disk lost the latest transactions, old rows may reappear, sealed with a key
             // that has since been retired. Report that as damage.
             let end = UInt64(exactly: try journal.lastSequence() ?? 0) ?? 0
-            guard end < durable.sequence else {
-                throw LogStoreError.missingKey(key, of: name)
-            }
+            guard end < durable.sequence else { throw LogStoreError.missingKey(key, of: name) }
             throw truncatedError(end)
         }
         guard last.sequence >= durable.sequence else { throw truncatedError(last.sequence) }

@@ -53,9 +53,7 @@ package final class SnapshotReader: Sendable {
         guard offset <= byteCount else { return .gone }
         let wanted = Int(min(UInt64(max(bytesMax, 0)), byteCount - offset))
         let bytes = try file.read(at: offset, count: wanted)
-        guard bytes.count == wanted else {
-            throw ScanFailure.truncated.damage(of: file)
-        }
+        guard bytes.count == wanted else { throw ScanFailure.truncated.damage(of: file) }
         return .bytes(bytes[...], isLast: offset + UInt64(wanted) == byteCount)
     }
 

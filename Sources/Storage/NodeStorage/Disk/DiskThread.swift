@@ -218,9 +218,7 @@ package final class DiskThread: @unchecked Sendable {
             bytes += batch.batch.entries.reduce(0) { $0 + $1.payloadBytes }
             return true
         }.count
-        guard count < waiting.count else {
-            return (exchange(&waiting, with: []), bytes)
-        }
+        guard count < waiting.count else { return (exchange(&waiting, with: []), bytes) }
         defer { waiting.removeFirst(count) }
         return (Array(waiting[..<count]), bytes)
     }

@@ -87,9 +87,7 @@ package struct BackupRun {
             }
             guard !Task.isCancelled else { throw ProbeError("the backup was cancelled") }
             status = await ClusterStatus.fetch(anyCluster)
-            if status.nodes.allSatisfy({ $0.problem?.isDenial == true }) {
-                break
-            }
+            if status.nodes.allSatisfy({ $0.problem?.isDenial == true }) { break }
             guard let leader = status.leader(of: group),
                 let node = cluster.nodes.first(where: { $0.number == leader.id })
             else { continue }
