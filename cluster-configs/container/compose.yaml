@@ -92,9 +92,10 @@ services:
       - n3:/mnt/n3
 
 volumes:
-  backups:
+  # External, so that 'docker compose down --volumes' deletes neither the backups nor their keys.
+  backups: {external: true, name: "${COMPOSE_PROJECT_NAME}_backups"}
+  config: {external: true, name: "${COMPOSE_PROJECT_NAME}_config"}
   ca:
-  config:
   n1:
   n2:
   n3:

@@ -12,6 +12,8 @@ from clients import add_application, http_status, resp
 from common import ROOT, Paths, Word, attempt, code, expect, run, wait_for
 from visitors import Visitors
 
+EXTERNAL_VOLUMES = "holdfast_config", "holdfast_backups"
+
 
 def check(paths: Paths) -> str:
     return engines.boxed(paths, all_parts)
@@ -63,15 +65,24 @@ class Project:
         self.compose("stop n1 n2 n3")
         self.compose("rm --force n1 n2")
         run("docker", "volume", "rm", "holdfast_n1", "holdfast_n2")
+        self.restore_new_volumes()
+
+    def restore_new_volumes(self, *flags: str) -> None:
         self.compose("create n1 n2 n3")
-        self.compose("run --rm restore")
+        self.compose("run --rm restore", *flags)
         self.compose("up --wait n1 n2 n3 backup proxy")
         self.wait_for_proxy()
+
+    def remove(self) -> None:
+        self.compose("down --volumes")
+        run("docker", "volume", "rm", *EXTERNAL_VOLUMES)
 
 
 def three_nodes(paths: Paths) -> Visitors:
     project = Project(engines.CONFIGS, paths.work / "container")
     compose = project.compose
+    for name in EXTERNAL_VOLUMES:
+        run("docker", "volume", "create", name)
     compose("up --wait n1 n2 n3")
     application = add_application(lambda *words: compose("exec -T n1", *words), "localhost")
     for number in 1, 2, 3:
@@ -95,7 +106,12 @@ def three_nodes(paths: Paths) -> Visitors:
     visitors.expect_state()
     application.expect_sessions("127.0.0.1")
     project.wait_for_doctor()
+
+    project.wait_for_backup()
     compose("down --volumes")
+    project.restore_new_volumes("--keep-sessions")
+    visitors.expect_state()
+    project.remove()
     return visitors
 
 
@@ -138,7 +154,7 @@ def upgrade(paths: Paths, release: Path) -> Visitors:
     project.wait_for_backup()
     project.restore()
     visitors.expect_state()
-    project.compose("down --volumes")
+    project.remove()
     return visitors
 
 
