@@ -42,7 +42,20 @@ struct ConfigurationOptions: ParsableArguments {
     }
 }
 
-struct LoginOptions: ParsableArguments {
+/// The options of every command that connects to nodes. They have no group inside: in a debug
+/// build, each level of groups makes the parser four times slower.
+struct ConnectionOptions: ParsableArguments {
+    @Option(
+        help: """
+            A PEM file with the certificate authorities of the nodes, for TLS connections. Not \
+            needed if you use --config and can read the cluster's encryption keys. Exception: \
+            with 'clients: both', the commands 'session', 'policy', 'audit' and 'tour' use TLS \
+            only if --ca is given.
+            """,
+        completion: .file()
+    )
+    var ca: String?
+
     @Option(
         help: """
             User to log in as (default: $HOLDFAST_USER). The password is read from \
@@ -54,11 +67,14 @@ struct LoginOptions: ParsableArguments {
     @Option(help: "A file with the user's password.", completion: .file())
     var passwordFile: String?
 
-    var name: String? { user ?? environment("HOLDFAST_USER") }
+    @Flag(help: "Send passwords to other machines even without TLS.")
+    var insecure = false
+
+    var userName: String? { user ?? environment("HOLDFAST_USER") }
 
     /// The user and password. Ends the process if there is a user without a password.
     var credentials: (name: String, password: String)? {
-        guard let name else { return nil }
+        guard let name = userName else { return nil }
         guard let passwordFile else {
             guard let password = environment("HOLDFAST_PASSWORD") else {
                 let advice =
@@ -77,46 +93,27 @@ struct LoginOptions: ParsableArguments {
     }
 
     func validate() throws {
-        guard passwordFile == nil || name != nil else {
+        guard passwordFile == nil || userName != nil else {
             throw ValidationError("--password-file needs --user")
         }
     }
-}
-
-/// The options of every command that connects to nodes.
-struct ConnectionOptions: ParsableArguments {
-    @Option(
-        help: """
-            A PEM file with the certificate authorities of the nodes, for TLS connections. Not \
-            needed if you use --config and can read the cluster's encryption keys. Exception: \
-            with 'clients: both', the commands 'session', 'policy', 'audit' and 'tour' use TLS \
-            only if --ca is given.
-            """,
-        completion: .file()
-    )
-    var ca: String?
-
-    @OptionGroup var login: LoginOptions
-
-    @Flag(help: "Send passwords to other machines even without TLS.")
-    var insecure = false
 
     /// Whether a connection without TLS must stay on this machine.
-    var guardsPasswords: Bool { login.name != nil && !insecure }
+    var guardsPasswords: Bool { userName != nil && !insecure }
 
     /// Returns the nodes of the configuration, without contacting them.
     func cluster(of configuration: ClusterConfiguration) -> KnownCluster {
         // The cluster's keys give full access, so only `--user` takes precedence over them.
-        if login.user == nil, case let keys = Encryption(configuration), keys.login.hasKeys {
+        if user == nil, case let keys = Encryption(configuration), keys.login.hasKeys {
             return KnownCluster(configuration, keys)
         }
         var encryption = Encryption(
             configuration,
-            as: login.credentials,
+            as: credentials,
             guardsPasswords: guardsPasswords
         )
         if let ca, !encryption.login.hasKeys {
-            encryption = Encryption(trusting: ca, as: login.credentials)
+            encryption = Encryption(trusting: ca, as: credentials)
         }
         return KnownCluster(configuration, encryption)
     }
@@ -138,7 +135,7 @@ struct ClusterOptions: ParsableArguments {
     @OptionGroup var connection: ConnectionOptions
 
     var ca: String? { connection.ca }
-    var login: LoginOptions { connection.login }
+    var credentials: (name: String, password: String)? { connection.credentials }
 
     func validate() throws {
         guard nodes.isEmpty || file.config == nil else {
@@ -147,7 +144,7 @@ struct ClusterOptions: ParsableArguments {
     }
 
     var encryptionForSeeds: Encryption {
-        Encryption(trusting: ca, as: login.credentials, guardsPasswords: connection.guardsPasswords)
+        Encryption(trusting: ca, as: credentials, guardsPasswords: connection.guardsPasswords)
     }
 
     /// Returns the nodes of the configuration, without contacting them. With `--node`, asks those
@@ -187,7 +184,7 @@ struct ClusterOptions: ParsableArguments {
         let seeds = configuration?.nodes.map { NodeAddress(host: $0.host, port: $0.clusterPort) }
         var settings = HoldfastClient.Configuration(seeds: seeds ?? nodes)
         settings.clusterID = configuration?.cluster.text
-        settings.credentials = login.credentials.map { .init(user: $0.name, password: $0.password) }
+        settings.credentials = credentials.map { .init(user: $0.name, password: $0.password) }
         settings.allowsUnencryptedPassword = connection.insecure
         if settings.credentials == nil, let keys = configuration.map({ Encryption($0).login }),
             keys.hasKeys

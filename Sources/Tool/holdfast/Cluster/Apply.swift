@@ -42,8 +42,11 @@ struct Apply: AsyncParsableCommand {
         guard let file else {
             return printOutput(try await StoredSettings(of: cluster).settings.yaml)
         }
-        let plan = try await file.apply(to: cluster, as: options.cluster.login.name, isDry: dryRun)
-        {
+        let plan = try await file.apply(
+            to: cluster,
+            as: options.cluster.connection.userName,
+            isDry: dryRun
+        ) {
             if !options.json { printOutput($0.text) }
         }
         let changes = plan.steps.map { step -> JSON in

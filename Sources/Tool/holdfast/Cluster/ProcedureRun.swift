@@ -98,11 +98,8 @@ struct ProcedureRun {
 extension ConnectionOptions {
     /// Returns the options with which another command reaches the same cluster.
     func words(with file: ConfigurationOptions) -> String {
-        [
-            ("config", file.config), ("ca", ca), ("user", login.user),
-            ("password-file", login.passwordFile),
-        ]
-        .compactMap { name, value in value.map { " --\(name) \($0.shellWord)" } }.joined()
+        [("config", file.config), ("ca", ca), ("user", user), ("password-file", passwordFile)]
+            .compactMap { name, value in value.map { " --\(name) \($0.shellWord)" } }.joined()
             + (insecure ? " --insecure" : "")
     }
 }

@@ -60,7 +60,7 @@ struct ProxyCommand: AsyncParsableCommand {
 
     func validate() throws {
         try others.check(against: listen)
-        let hasUser = cluster.login.name != nil
+        let hasUser = cluster.connection.userName != nil
         guard case .loopback = listen, hasUser || others.server.passwordFile != nil, !shareLogin
         else { return }
         throw ValidationError(
@@ -179,7 +179,7 @@ private struct ProxyFiles: Sendable {
     init(_ options: ClusterOptions, _ configuration: ClusterConfiguration?, _ others: OthersOptions)
     {
         (self.options, self.configuration, self.others) = (options, configuration, others)
-        login = options.login.credentials
+        login = options.credentials
     }
 
     /// That of the start, if the file is invalid now.
@@ -188,14 +188,14 @@ private struct ProxyFiles: Sendable {
     }
 
     var contents: [[UInt8]?] {
-        ([options.ca, options.login.passwordFile] + others.files).map {
+        ([options.ca, options.connection.passwordFile] + others.files).map {
             $0.flatMap { try? FileText.bytes($0, bytesMax: Self.bytesMax) }
         }
     }
 
     func read() throws(ProbeError) -> ProxyAccess {
         var login = login
-        if let file = options.login.passwordFile {
+        if let file = options.connection.passwordFile {
             login?.password = try OthersOptions.password(in: file)
         }
         // The passwords of its clients pass through a proxy too.

@@ -63,10 +63,11 @@ struct RedisOptions<Command: RedisSide>: ParsableArguments {
     }
 
     func connect(to database: Int) async throws(ProbeError) -> ImportTarget {
-        let (known, login) = (await cluster.discover(), cluster.login)
+        let (known, login) = (await cluster.discover(), cluster.connection)
         var app = app
         // The cluster's keys replace the login of `$HOLDFAST_USER`, but not its application.
-        if app == nil, login.user == nil, let name = login.name, known.encryption.login.hasKeys {
+        if app == nil, login.user == nil, let name = login.userName, known.encryption.login.hasKeys
+        {
             do {
                 app = try await known.users().first { $0.name == name }?.application
             } catch {

@@ -96,6 +96,8 @@ extension ClientOptions {
 extension ClusterOptions {
     /// `false` if a setting came from a pipe, as with `--password-file <(COMMAND)`.
     var canBeReadAgain: Bool {
-        ![file.path, login.passwordFile].contains { $0.flatMap { FileStatus($0) }?.isPipe == true }
+        ![file.path, connection.passwordFile].contains {
+            $0.flatMap { FileStatus($0) }?.isPipe == true
+        }
     }
 }
