@@ -127,7 +127,7 @@ struct RecognitionTests {
             "\u{4}\u{8}o:\u{20}ActiveSupport::Cache::Entry", "<p>a|b:1</p>", "ann|2027-01-05",
             "eyJhbGciOiJIUzI1NiJ9.e30.c2ln", "\u{1f}\u{8b}\u{8}", "",
         ].map(latin1)
-        // Drawing each digit anew would take most of the test's time.
+        // Drawing new digits for each key would take most of the test's time.
         let digits = Array(
             (0..<1 << 20).map { _ in String(random.below(16), radix: 16) }.joined().utf8
         )
