@@ -84,6 +84,7 @@ struct CheckupTests {
             ("clock_offset_seconds:20", "clocks"), ("sealing_key:off", "encryption"),
             ("tls_cert_expires_in_seconds:86400", "certificates"),
             ("memory_warnings:limit-too-high=1", "memory"), ("app_memory_percent:a=95", "memory"),
+            ("used_memory:899", ""), ("used_memory:900", "memory"), ("used_memory:1000", "nodes"),
             ("backup_current_time:0", "backup"), ("backup_current_time:1799999900", "backup"),
             ("config_last_reload_successful:0", "settings"), ("level:5 level_max:6", "upgrade"),
             ("imports:2", "import"), ("level:6 level_max:7 level_rises_in_seconds:5", ""),

@@ -222,6 +222,14 @@ package struct Checkup {
                 warning == .limitTooHigh ? ", so the node can be killed before it is full" : ""
             add(.memory, "\(nodes): \(warning.text)\(risk)", remedy, .reload)
         }
+        // From 90 % on, as in the alert. A full node has a finding of its own.
+        let filling = names {
+            $0.memoryBytes >= $0.memoryBytesMax / 10 * 9 && $0.memoryBytes < $0.memoryBytesMax
+        }
+        if let filling {
+            let problem = "\(filling): the memory is over 90 % full; at 100 %, logins fail"
+            add(.memory, problem, "Raise 'limits.max-memory', and run", .reload)
+        }
         for warning in status.fullShares {
             add(
                 .memory,
