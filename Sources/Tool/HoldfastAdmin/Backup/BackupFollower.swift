@@ -287,6 +287,8 @@ package final class BackupFollower: Sendable {
                 directory.prune(keeping: keep).problems.forEach(complain)
                 last = (now, Int(bytes), begun.settings, begun.file.number)
                 _ = try? await begun.cluster.administer(["BACKUP", "DONE"])
+                // Whoever waits for the unit's start may run `doctor` next.
+                await reportIfCurrent()
                 ready(directory.newBackup, bytes)
             } catch {
                 try Task.checkCancellation()
@@ -311,16 +313,18 @@ package final class BackupFollower: Sendable {
                 continue
             }
             let settings = await known.settingsForBackup()?.checksum
-            let isCurrent = state.withLock { state in
-                (state.cluster, state.settings) = (known, settings ?? state.settings)
-                return state.gaps.all == state.gaps.covered
-                    && state.progress.completeAt.map { now - $0 < 2_000 } == true
-            }
-            // An alert shows a failure.
-            if isCurrent { _ = try? await known.administer(["BACKUP", "CURRENT"]) }
+            state.withLock { ($0.cluster, $0.settings) = (known, settings ?? $0.settings) }
+            await reportIfCurrent()
             // Nothing announces changed files or members.
             try await Task.sleep(for: .seconds(2))
         }
+    }
+
+    /// An alert shows a failure.
+    private func reportIfCurrent() async {
+        let (gaps, complete) = state.withLock { ($0.gaps, $0.progress.completeAt) }
+        guard gaps.all == gaps.covered, let complete, now - complete < 2_000 else { return }
+        _ = try? await cluster.administer(["BACKUP", "CURRENT"])
     }
 }
 
