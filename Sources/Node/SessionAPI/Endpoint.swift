@@ -117,9 +117,7 @@ package final class Endpoint: Sendable {
     /// Returns the body for the command's reply. Only a session that gives access is no problem, so
     /// a caller that checks just the HTTP status lets nobody in.
     package func body(for value: RESPValue, hasKey: Bool) throws(Problem) -> [UInt8] {
-        if let error = value.asError {
-            throw Problem(error, isRepeatable: hasKey || keyUse == nil)
-        }
+        if let error = value.asError { throw Problem(error, isRepeatable: hasKey || keyUse == nil) }
         switch (reply, value) {
         case (.map, .map(let pairs)):
             if let first = pairs.first, first.hasKey("status"), !first.value.isText("valid") {

@@ -159,9 +159,7 @@ final class PeerTable {
     /// Lets the groups of a peer elect another leader if its process has died: this node cannot
     /// connect to it, and none of its connections is open. Either alone can be a firewall's doing.
     func checkDeath(of peer: NodeID) {
-        guard self[peer]?.isUnreachable == true, node.admissions.peer(peer) == nil else {
-            return
-        }
+        guard self[peer]?.isUnreachable == true, node.admissions.peer(peer) == nil else { return }
         reactor.core.replaceLeader(peer)
     }
 }

@@ -42,9 +42,7 @@ struct Readiness {
     func forProxies() async -> String? {
         if let reason = node.notMemberReason ?? unfitReason { return reason }
         let failed = await failedReads(within: .milliseconds(node.configuration.timing.electionMax))
-        if failed.isEmpty, node.users.access.stage == .starting {
-            return HttpLogin.usersUnknown
-        }
+        if failed.isEmpty, node.users.access.stage == .starting { return HttpLogin.usersUnknown }
         guard 1..<node.configuration.groupCount ~= failed.count else { return failed.first?.reason }
         let others = await cluster.value().nodes.filter { $0.id != node.id.rawValue }
         return failed.first { failure in

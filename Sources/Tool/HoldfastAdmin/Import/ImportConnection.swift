@@ -76,9 +76,7 @@ struct ImportConnection: Sendable {
         } catch {
             throw ProbeError("the standalone port of \(name): \(error)", cause: error.cause)
         }
-        if let application {
-            try await require(words("HELLO 2 APP") + [Array(application.utf8)])
-        }
+        if let application { try await require(words("HELLO 2 APP") + [Array(application.utf8)]) }
         try await require(words("SELECT \(database)"))
     }
 

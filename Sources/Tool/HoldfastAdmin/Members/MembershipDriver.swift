@@ -125,9 +125,7 @@ struct MembershipDriver {
         if let refusal = reasonUnknown(id, view) { return .refused(refusal) }
         guard let member = group[id] else { return group.isJoint ? .waiting(nil) : .settled }
         guard member.role != .outgoing else { return .waiting(nil) }
-        if !isForced, let text = unavailabilityRisk(of: id, group, view) {
-            return .refused(text)
-        }
+        if !isForced, let text = unavailabilityRisk(of: id, group, view) { return .refused(text) }
         return .command(["REMOVE", "\(group.group)", "\(id.rawValue)"])
     }
 

@@ -144,9 +144,7 @@ package struct NewCluster {
             let host = try HostName.parseForCertificate(text)
             if !host.hasPrefix("*") { return host }
         } catch {
-            if (try? HostName.parse(text)) == nil {
-                throw .usage("a host \(error.problem)")
-            }
+            if (try? HostName.parse(text)) == nil { throw .usage("a host \(error.problem)") }
         }
         throw .usage(
             "'\(text)' is not the name or address of one machine: give what clients and the "

@@ -137,8 +137,8 @@ struct Join: AsyncParsableCommand {
             try await !Systemd.execute(["systemctl", "--quiet", "is-active", "holdfast-proxy"])
         {
             throw FatalReason.unavailable(
-                "port \(port) is in use. Stop the Redis there, or write "
-                    + "'OPTIONS=--listen 6380' to /etc/holdfast/proxy.env"
+                "port \(port) is in use. Stop the Redis there. Or put the proxy in front of it: "
+                    + "invite it with '--others redis://127.0.0.1:\(port) --listen 6380'"
             )
         }
         try await part.install(with: &files)

@@ -126,9 +126,7 @@ struct AppsEmpty: AsyncParsableCommand {
         let cluster = await options.cluster.connect()
         let before = try await find(in: cluster)
         let amount = "\(before.sessions) sessions and \(before.keys) keys"
-        guard yes else {
-            throw CommandFailure("'\(name)' has \(amount); add --yes to delete them")
-        }
+        guard yes else { throw CommandFailure("'\(name)' has \(amount); add --yes to delete them") }
         reportError("deleting \(amount) of '\(name)'")
         for _ in 0..<Self.passesMax {
             try await cluster.administer(["APPS", "EMPTY", name], timeout: .seconds(600))

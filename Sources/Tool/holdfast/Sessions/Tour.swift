@@ -107,9 +107,7 @@ private struct TourSteps {
     /// Runs a command and returns the first line of its output.
     private func shell(_ arguments: [String]) throws -> String {
         let command = arguments.map(\.shellWord).joined(separator: " ")
-        guard let pipe = popen(command, "r") else {
-            throw broken("\(command) could not be run")
-        }
+        guard let pipe = popen(command, "r") else { throw broken("\(command) could not be run") }
         var line = [CChar](repeating: 0, count: 256)
         let hasLine = fgets(&line, Int32(line.count), pipe) != nil
         guard pclose(pipe) == 0 else { throw broken("\(command) failed") }
