@@ -287,7 +287,7 @@ package final class BackupFollower: Sendable {
                 directory.prune(keeping: keep).problems.forEach(complain)
                 last = (now, Int(bytes), begun.settings, begun.file.number)
                 _ = try? await begun.cluster.administer(["BACKUP", "DONE"])
-                // Whoever waits for the unit's start may run `doctor` next.
+                // `join` waits for the unit's start, and `doctor` may run right after it.
                 await reportIfCurrent()
                 ready(directory.newBackup, bytes)
             } catch {
