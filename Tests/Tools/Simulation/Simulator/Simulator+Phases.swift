@@ -96,18 +96,19 @@ extension Simulator {
     func currentMemberships() -> [Membership] {
         let current = nodes.filter { !$0.isLost && checker.isCurrent($0.membership) }
             .map(\.membership)
-        return current + current.compactMap(promoted)
+        return current + current.flatMap(afterPromotions)
     }
 
-    /// Returns the membership after the pending promotions; `nil` if there are none.
-    private func promoted(_ membership: Membership) -> Membership? {
-        let joining = membership.members.filter { $0.role == .joining }
-        guard !joining.isEmpty else { return nil }
-        let replaced = joining.compactMap(\.replaces)
-        let members = membership.members.filter { !replaced.contains($0.id) }.map { member in
-            member.role == .joining ? Member(id: member.id, role: .voter) : member
+    /// Returns the memberships on the way through the pending promotions. A leader promotes one
+    /// member at a time, in the order in which they catch up.
+    private func afterPromotions(_ membership: Membership) -> [Membership] {
+        membership.members.filter { $0.role == .joining }.flatMap { joining in
+            let members = membership.members.filter { $0.id != joining.replaces }.map {
+                $0.id == joining.id ? Member(id: $0.id, role: .voter) : $0
+            }
+            let next = Membership(members: members, highestID: membership.highestID)
+            return [next] + afterPromotions(next)
         }
-        return Membership(members: members, highestID: membership.highestID)
     }
 
     /// Whether `numbers` are a majority of `membership`.
