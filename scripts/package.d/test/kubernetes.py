@@ -84,7 +84,12 @@ def chart(cluster: Installation) -> None:
         return [cluster.get(name)["data"] for name in ("secret/holdfast-keys", "configmap/holdfast-identity")]
 
     earlier = cluster.paths.work / "released/cluster-configs/helm/holdfast"
-    expect_helm("install holdfast --set image.tag=released,spread=zones", earlier, *VALUES)
+    install = ("upgrade --install holdfast --set image.tag=released,spread=zones", earlier, *VALUES)
+    # On a slow machine, the job of 0.5.0 applies the settings before the new cluster has its format, and does not try again.
+    if "needs cluster level" in (done := helm(*install)).stderr:
+        cluster.settle()
+        done = helm(*install)
+    expect(done.returncode == 0, f"the last release cannot be installed: {done.stderr[-300:]}")
     cluster.settle()
     first = identity()
     cluster.start_application()
