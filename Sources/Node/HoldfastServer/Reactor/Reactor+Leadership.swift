@@ -65,6 +65,8 @@ extension Reactor {
             status.leader = group.replica.leaderHint
             status.term = max(status.term, core.directory[group.id].hintTerm)
         }
+        // Here, since a repair can begin and end between two calls of `publishGroups`.
+        reportRepair(of: group)
         publishLevel(of: group)
         // Users first: `holdfast users` concludes from the board that logins use the new list.
         publishUsers(of: group)
@@ -95,7 +97,6 @@ extension Reactor {
     func publishGroups() {
         for case let group? in core.groups {
             publish(group)
-            reportRepair(of: group)
             reportLevel(of: group)
         }
     }
