@@ -10,7 +10,8 @@
 //     the same, before a gap in its uptime  the same, without the gap   the same
 //     nothing: all voters were down         the last logged time        none
 //
-// It must never advance by more than has elapsed, except in the last row (docs/decisions/0016).
+// It must never advance by more than has elapsed, except in the last row, or if the hosts confirm a
+// leap that no other voter has witnessed (docs/decisions/0016).
 
 import Keyspace
 import RaftCore

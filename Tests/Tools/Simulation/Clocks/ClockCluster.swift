@@ -12,6 +12,7 @@ import StateMachine
 
 final class ClockCluster: BareCluster {
     private static let faultsEnd = 70_000
+    private static let durationMax = 20_000
 
     var counts = Counts()
     /// By node. They outlast the processes.
@@ -36,6 +37,7 @@ final class ClockCluster: BareCluster {
     /// The terms whose leaders could not have learned the time.
     private var starts: [(term: Term, leader: NodeID)] = []
     private var pauses: [(node: NodeID, time: Range<Int>)] = []
+    private var leaps: [(time: Int, length: Int)] = []
     private var ledTerms: [Term] = []
 
     init(seed: UInt64, trace: ((String) -> Void)? = nil) {
@@ -98,7 +100,7 @@ final class ClockCluster: BareCluster {
 
     private func injectFault() {
         let id = random.chance(permille: 500) ? leader(of: 0)?.id ?? ids[0] : random.pick(ids)
-        let duration = random.pick([100, 700, 3_000, 9_000, 20_000])
+        let duration = random.pick([100, 700, 3_000, 9_000, Self.durationMax])
         switch random.below(15) {
         case 0...2: disturbClocks()
         case 3...5: stop(id, for: duration)
@@ -170,6 +172,7 @@ final class ClockCluster: BareCluster {
         let reading = clocks[index].instant(at: nanoseconds).rawValue + length * Time.millisecond
         clocks[index].reboot(at: nanoseconds, to: reading)
         clocks[index].wallOffset += Int64(length * Time.millisecond)
+        leaps.append((now, Int(length)))
         counts[.uptimeLeaps] += 1
     }
 
@@ -268,6 +271,8 @@ final class ClockCluster: BareCluster {
             // The next reports of the clocks end it. Every start follows one.
             hadEmergency: isStart ? checker.stopped > 0 : lastEmergency + 2_000 >= since,
             startersPause: paused.map(\.time.count).max() ?? 0,
+            // A node may be cut off for so long before a leader corrects it.
+            leaps: leaps.filter { $0.time >= since - Self.durationMax }.map(\.length).reduce(0, +),
             clockErrors: (lowest ?? 0)...(highest ?? 0)
         )
         log("the entry of \(time) ms is \(stamp.error) ms ahead, and its date \(stamp.dateError)")

@@ -4,6 +4,7 @@
 //     always                    never faster than the hosts' clocks run, however they are set
 //     outside an emergency      at least 7/8 of the real speed, and all of it under one leader
 //     at a handover within one  may regain two seconds by which its dates are behind
+//                               may count a leap of an uptime as far as most clocks confirm it
 //     after all lost the time   it steps to a date between the earliest clock and that of most
 //
 // An "emergency" is a time in which the nodes that agree are no majority. If the leader's clocks
@@ -27,6 +28,8 @@ struct TimeChecker {
         var hadEmergency: Bool
         /// The longest pause of a leader that has started the time. Its reports may be so old.
         var startersPause = 0
+        /// The sum of the leaps of uptimes that a new leader's time may include.
+        var leaps = 0
         /// From the error of the earliest clock to that of most.
         var clockErrors: ClosedRange<Int>
     }
@@ -76,6 +79,9 @@ struct TimeChecker {
             // If no voter knows the time exactly, it follows the hosts, whose clocks count as
             // agreeing within the tolerance. That makes up for what an earlier outage has lost.
             errorMax += 1_000 * min(max(0, -previous.dateError), Int(HostClocks.tolerance))
+            // If no other voter has kept the time, a leap looks the same as a pause.
+            let confirmed = max(0, interval.clockErrors.upperBound - previous.dateError)
+            errorMax += 1_000 * min(interval.leaps, confirmed)
         }
         let early = stamp.error - errorMax / 1_000
         errorMax = min(errorMax, 1_000 * stamp.error)
