@@ -150,15 +150,17 @@ struct SnapshotTests {
             try await write(client, rounds: 0..<6)
             try cluster.crash("n3")
             try FileManager.default.removeItem(atPath: cluster.data("n3"))
-            for flags in [[], ["--join"]] {
-                try cluster.start("n3", flags: flags)
+            // The node may hear of its loss and exit before a peer has got its hello.
+            var complaints = ""
+            for start in 0..<10 where start < 2 || !complaints.contains("came back") {
+                try cluster.start("n3", flags: start == 1 ? ["--join"] : [])
                 #expect(try cluster.wait("n3") == 65)
                 let words = try cluster.words("n3").split(separator: "\n")
                 #expect(words.last?.contains("has met this node with another disk") == true)
                 #expect(words.last?.contains("is not in \(cluster.data("n3")).") == true)
                 try FileManager.default.removeItem(atPath: cluster.data("n3"))
+                complaints = try cluster.words("n1") + cluster.words("n2")
             }
-            let complaints = try (cluster.words("n1") + cluster.words("n2"))
             #expect(complaints.contains("node 3 came back with another disk"))
             #expect(complaints.contains("holdfast members replace"))
             let reports = await ClusterStatus.fetch(cluster.configuration).nodes
